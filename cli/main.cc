@@ -4,7 +4,7 @@
 #include "cli/args/command.h"
 #include "cli/shovel/broker_url.h"
 #include "cli/terminal/console.h"
-#include "common/net/zmq_socket.h"
+#include "common/zmq/zmq_socket.h"
 
 int main(int argc, char** argv) {
   // `signals` must be created before any thread starts, so that all threads inherit its signal

@@ -5,8 +5,8 @@
 #include "client/connection_core.h"
 #include "client/link/client_keys.h"
 #include "client/link/router_link.h"
-#include "common/net/name_lookup.h"
 #include "common/process/descriptor_limit.h"
+#include "common/zmq/name_lookup.h"
 
 namespace segue::client {
 

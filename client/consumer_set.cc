@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "client/wire/convert.h"
-#include "common/protocol/rabbitmq_names.h"
+#include "common/names/rabbitmq_names.h"
 
 namespace segue::client {
 

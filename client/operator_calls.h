@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "common/protocol/listing.h"
+#include "common/proto_helpers/listing.h"
 #include "segue/admin.h"
 #include "segue/result.h"
 #include "segue/v1/client.pb.h"
@@ -23,7 +23,7 @@ Result<v1::Reply> call(Admin& admin, v1::Request request);
 /// Like call(), but returns at once, so that many requests can be in flight.
 std::future<Result<v1::Reply>> call_async(Admin& admin, v1::Request request);
 
-/// Runs `list`, which uses the functions of common/protocol/listing.h, on the connection of
+/// Runs `list`, which uses the functions of common/proto_helpers/listing.h, on the connection of
 /// `admin`. Returns the error of the request that failed, if any. Requires that the visitors return
 /// no error. Adds the routers that did not answer to `missing_routers`, unless that is null.
 Status run_listing(Admin& admin, const std::function<segue::Status(RequestSender&)>& list,

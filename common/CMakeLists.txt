@@ -1,6 +1,7 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
-set(layers base text process protocol messages net crypto json config catalog routing rules monitoring definitions api
-           fetch tcp http metrics service allocator)
+set(layers base text json/writer process names proto_helpers messages sockets zmq crypto json/reader config catalog
+           routing rules monitoring definitions json/objects certificates http_client tcp_server http_server metrics
+           service allocator)
 
 # Generates the protocol classes, which are included as "segue/v1/<file>.pb.h".
 file(GLOB protos CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/proto/segue/v1/*.proto)
@@ -34,12 +35,13 @@ if(SEGUE_SANITIZE MATCHES "thread")
 endif()
 
 # Applications link the first library with the embedded queue, and the first two with the C++ client.
-segue_library(segue_base FOLDERS base text process protocol messages COLD text process
+segue_library(segue_base FOLDERS base text json/writer process names proto_helpers messages
+  COLD text json/writer process
   LIBRARIES segue_proto PkgConfig::XXHASH fmt::fmt Threads::Threads)
-segue_library(segue_net FOLDERS net LIBRARIES segue_base PkgConfig::ZMQ)
-segue_library(segue_common FOLDERS crypto json config catalog routing rules monitoring definitions api
-  COLD crypto json config catalog rules definitions api
-  LIBRARIES segue_net PkgConfig::PCRE2 PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp)
+segue_library(segue_zmq FOLDERS sockets zmq LIBRARIES segue_base PkgConfig::ZMQ)
+segue_library(segue_common FOLDERS crypto json/reader config catalog routing rules monitoring definitions json/objects
+  COLD crypto json config catalog rules definitions
+  LIBRARIES segue_zmq PkgConfig::PCRE2 PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp)
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
   set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_UNITY_BUILD_INCLUSION ON
     SKIP_PRECOMPILE_HEADERS ON)
@@ -53,10 +55,11 @@ target_include_directories(segue_base PUBLIC
 segue_install_common()
 
 # These are separate libraries, so that only their users link libcurl, OpenSSL and Prometheus.
-add_subdirectory(fetch)
+segue_library(segue_http_client FOLDERS certificates http_client LIBRARIES segue_base CURL::libcurl OpenSSL::Crypto)
 # The two folders share a library, so that a unity build compiles Asio only once. They only move buffers.
-segue_library(segue_http FOLDERS tcp http LIBRARIES segue_common segue_fetch OpenSSL::SSL Boost::headers)
-target_compile_options(segue_http PRIVATE ${SEGUE_COLD_OPTIONS})
+segue_library(segue_http_server FOLDERS tcp_server http_server
+  LIBRARIES segue_common segue_http_client OpenSSL::SSL Boost::headers)
+target_compile_options(segue_http_server PRIVATE ${SEGUE_COLD_OPTIONS})
 add_subdirectory(metrics)
 add_subdirectory(service)
 add_subdirectory(allocator)

@@ -6,7 +6,7 @@ set(layers base base/peer
            cluster/history cluster/transfer cluster/single_copy cluster/replication cluster/placement cluster/etcd
            tools)
 
-segue_library(segue_node_core LIBRARIES segue_common segue_storage segue_service segue_fetch
+segue_library(segue_node_core LIBRARIES segue_common segue_storage segue_service segue_http_client
   COLD catalog cluster/history cluster/transfer cluster/single_copy cluster/placement cluster/etcd tools
        node node_snapshot program startup_policy)
 target_compile_options(segue_node_core PRIVATE ${SEGUE_LARGE_UNIT_OPTIONS})

@@ -9,8 +9,8 @@
 #include <thread>
 #include <utility>
 
-#include "common/net/cluster_protocol.h"
 #include "common/process/machine.h"
+#include "common/zmq/cluster_protocol.h"
 #include "node/base/memory_shares.h"
 #include "node/catalog/catalog_recovery.h"
 #include "node/shards/replica_log.h"

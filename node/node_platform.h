@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/config/config.h"
-#include "common/net/node_link.h"
+#include "common/zmq/node_link.h"
 #include "node/base/peer/link_server.h"
 #include "node/cluster/replication/record_store.h"
 #include "storage/api/disk_data_center.h"

@@ -4,9 +4,9 @@
 #include <string>
 
 #include "common/metrics/histogram.h"
-#include "common/net/listener.h"
-#include "common/net/zmq_socket.h"
 #include "common/service/service_loop.h"
+#include "common/zmq/listener.h"
+#include "common/zmq/zmq_socket.h"
 #include "node/base/exit_codes.h"
 #include "node/base/peer/local_links.h"
 #include "node/catalog/catalog_fetcher.h"

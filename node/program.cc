@@ -15,7 +15,7 @@
 #include "common/process/descriptor_limit.h"
 #include "common/process/logging.h"
 #include "common/process/program_error.h"
-#include "common/protocol/protobuf_setup.h"
+#include "common/proto_helpers/protobuf_setup.h"
 #include "common/service/service_loop.h"
 #include "node/base/exit_codes.h"
 #include "node/catalog/first_administrator.h"

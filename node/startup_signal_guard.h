@@ -2,8 +2,8 @@
 
 #include <pthread.h>
 
-#include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
+#include "common/zmq/zmq_socket.h"
 
 namespace segue::node {
 

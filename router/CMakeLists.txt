@@ -1,7 +1,7 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
 set(layers base nodes session catalog audit login publish delivery memory monitoring requests core zmq amqp amqp10 mqtt stomp api)
 
-segue_library(segue_router_core LIBRARIES segue_common segue_fetch segue_service COLD audit login monitoring requests api)
+segue_library(segue_router_core LIBRARIES segue_common segue_http_client segue_service COLD audit login monitoring requests api)
 
 # Embeds the console, its chart library and the API's description in the router.
 find_file(SEGUE_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js REQUIRED)

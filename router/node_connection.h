@@ -9,8 +9,8 @@
 
 #include "common/base/clock.h"
 #include "common/base/random.h"
-#include "common/net/node_link.h"
 #include "common/process/logging.h"
+#include "common/zmq/node_link.h"
 #include "router/nodes/node_channel.h"
 #include "router/router.h"
 

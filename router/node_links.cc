@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/net/cluster_protocol.h"
+#include "common/zmq/cluster_protocol.h"
 #include "router/base/memory_shares.h"
 #include "router/catalog/catalog_view.h"
 #include "router/nodes/node_probes.h"

@@ -7,7 +7,7 @@
 
 #include "common/catalog/membership.h"
 #include "common/config/config.h"
-#include "common/net/node_link.h"
+#include "common/zmq/node_link.h"
 #include "router/node_connection.h"
 #include "router/router.h"
 

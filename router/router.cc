@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "common/monitoring/cluster_health.h"
-#include "common/protocol/error_cause.h"
-#include "common/protocol/listing.h"
+#include "common/proto_helpers/error_cause.h"
+#include "common/proto_helpers/listing.h"
 #include "router/audit/audit_log.h"
 #include "router/catalog/catalog_follower.h"
 #include "router/catalog/catalog_requests.h"

@@ -4,7 +4,7 @@
 #include <map>
 
 #include "common/monitoring/cluster_health.h"
-#include "common/protocol/throttle.h"
+#include "common/proto_helpers/throttle.h"
 #include "common/text/enum_text.h"
 
 namespace segue::router {

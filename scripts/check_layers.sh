@@ -8,11 +8,11 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # These parts of common/ need no library that an application with the embedded queue or the C++ client lacks.
-base='common/base common/text common/process common/protocol common/messages'
+base='common/base common/text common/process common/names common/proto_helpers common/messages'
 declare -A dependencies=(
   [common]=''
   [storage]=$base
-  [client]="$base common/net"
+  [client]="$base common/sockets common/zmq"
   [node]='common storage'
   [router]='common'
   [server]='common storage node router'

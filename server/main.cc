@@ -10,7 +10,7 @@
 #include "common/process/cached_pid.h"
 #include "common/process/descriptor_limit.h"
 #include "common/process/program_error.h"
-#include "common/protocol/protobuf_setup.h"
+#include "common/proto_helpers/protobuf_setup.h"
 #include "common/service/service_loop.h"
 #include "node/program.h"
 #include "node/startup_signal_guard.h"

@@ -46,7 +46,7 @@ function(segue_tests name)
   gtest_discover_tests(${target} TEST_PREFIX ${name}/ NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60)
 endfunction()
 
-segue_tests(common LIBRARIES segue_http)
+segue_tests(common LIBRARIES segue_http_server)
 segue_tests(storage LIBRARIES segue_common segue_embedded_queue OPTIMIZE)
 segue_tests(node LIBRARIES segue_node_core)
 segue_tests(router LIBRARIES segue_router_core)

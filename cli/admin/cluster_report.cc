@@ -12,9 +12,9 @@
 #include <utility>
 
 #include "cli/terminal/table_output.h"
-#include "common/api/cluster_json.h"
+#include "common/json/objects/cluster_json.h"
+#include "common/json/writer/json_output.h"
 #include "common/monitoring/cluster_health.h"
-#include "common/text/json_output.h"
 
 namespace segue::cli {
 

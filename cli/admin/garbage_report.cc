@@ -6,9 +6,9 @@
 #include <cstdint>
 
 #include "cli/terminal/table_output.h"
-#include "common/api/cluster_json.h"
+#include "common/json/objects/cluster_json.h"
+#include "common/json/writer/json_output.h"
 #include "common/text/enum_text.h"
-#include "common/text/json_output.h"
 #include "common/text/time_text.h"
 
 namespace segue::cli {

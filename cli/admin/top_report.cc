@@ -8,7 +8,7 @@
 
 #include "cli/admin/cluster_report.h"
 #include "cli/terminal/table_output.h"
-#include "common/api/object_json.h"
+#include "common/json/objects/object_json.h"
 #include "common/text/time_text.h"
 
 namespace segue::cli {

@@ -16,8 +16,8 @@
 #include "client/operator_calls.h"
 #include "client/wire/convert.h"
 #include "common/base/random.h"
+#include "common/json/writer/json_output.h"
 #include "common/text/enum_text.h"
-#include "common/text/json_output.h"
 
 namespace segue::cli {
 

@@ -9,7 +9,7 @@
 #include "cli/messages/field_values.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
-#include "common/api/object_json.h"
+#include "common/json/objects/object_json.h"
 
 namespace segue::cli {
 

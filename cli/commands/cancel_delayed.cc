@@ -9,7 +9,7 @@
 #include "cli/connection/session.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue::cli {
 

@@ -13,12 +13,12 @@
 #include "cli/terminal/outcome.h"
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
-#include "common/api/monitoring_json.h"
-#include "common/api/object_json.h"
 #include "common/base/clock.h"
 #include "common/base/utf8.h"
+#include "common/json/objects/monitoring_json.h"
+#include "common/json/objects/object_json.h"
 #include "common/monitoring/cluster_health.h"
-#include "common/protocol/throttle.h"
+#include "common/proto_helpers/throttle.h"
 
 namespace segue::cli {
 

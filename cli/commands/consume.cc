@@ -17,8 +17,8 @@
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
 #include "cli/terminal/time_text.h"
-#include "common/protocol/rabbitmq_names.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/rabbitmq_names.h"
+#include "common/names/reply_queue.h"
 #include "common/text/parse_integer.h"
 
 namespace segue::cli {

@@ -20,7 +20,7 @@
 #include "client/operator_calls.h"
 #include "common/definitions/definitions.h"
 #include "common/definitions/import_notes.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue::cli {
 

@@ -7,9 +7,9 @@
 #include "cli/messages/field_values.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
-#include "common/api/object_json.h"
 #include "common/catalog/catalog_state.h"
 #include "common/catalog/policies.h"
+#include "common/json/objects/object_json.h"
 #include "common/routing/exchange_router.h"
 
 namespace segue::cli {

@@ -9,7 +9,7 @@
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
-#include "common/api/monitoring_json.h"
+#include "common/json/objects/monitoring_json.h"
 #include "common/text/enum_text.h"
 
 namespace segue::cli {

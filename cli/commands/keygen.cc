@@ -8,7 +8,7 @@
 #include "cli/setup/certificates.h"
 #include "cli/setup/setup_files.h"
 #include "cli/terminal/exit_codes.h"
-#include "common/net/key_file.h"
+#include "common/zmq/key_file.h"
 
 namespace segue::cli {
 

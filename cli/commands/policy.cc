@@ -13,9 +13,9 @@
 #include "cli/terminal/outcome.h"
 #include "cli/terminal/table_output.h"
 #include "client/wire/convert.h"
-#include "common/api/object_json.h"
 #include "common/base/utf8.h"
 #include "common/definitions/policy_preview.h"
+#include "common/json/objects/object_json.h"
 #include "common/rules/queue_policies.h"
 
 namespace segue::cli {

@@ -10,7 +10,7 @@
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue::cli {
 

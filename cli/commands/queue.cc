@@ -12,9 +12,9 @@
 #include "cli/messages/field_values.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
-#include "common/api/monitoring_json.h"
-#include "common/api/object_json.h"
 #include "common/catalog/partitions.h"
+#include "common/json/objects/monitoring_json.h"
+#include "common/json/objects/object_json.h"
 
 namespace segue::cli {
 

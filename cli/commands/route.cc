@@ -9,7 +9,7 @@
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
 #include "client/wire/convert.h"
-#include "common/api/monitoring_json.h"
+#include "common/json/objects/monitoring_json.h"
 
 namespace segue::cli {
 

@@ -5,7 +5,7 @@
 #include "cli/connection/session.h"
 #include "cli/terminal/exit_codes.h"
 #include "client/operator_calls.h"
-#include "common/api/cluster_json.h"
+#include "common/json/objects/cluster_json.h"
 
 namespace segue::cli {
 

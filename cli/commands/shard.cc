@@ -9,9 +9,9 @@
 #include "cli/admin/move_progress.h"
 #include "cli/commands/commands.h"
 #include "cli/terminal/exit_codes.h"
-#include "common/api/cluster_json.h"
+#include "common/json/objects/cluster_json.h"
+#include "common/json/writer/json_output.h"
 #include "common/monitoring/cluster_health.h"
-#include "common/text/json_output.h"
 
 namespace segue::cli {
 

@@ -8,7 +8,7 @@
 #include "cli/connection/session.h"
 #include "cli/terminal/exit_codes.h"
 #include "client/operator_calls.h"
-#include "common/api/monitoring_json.h"
+#include "common/json/objects/monitoring_json.h"
 #include "common/monitoring/cluster_health.h"
 
 namespace segue::cli {

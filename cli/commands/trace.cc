@@ -10,8 +10,8 @@
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
-#include "common/api/monitoring_json.h"
-#include "common/protocol/listing.h"
+#include "common/json/objects/monitoring_json.h"
+#include "common/proto_helpers/listing.h"
 #include "common/text/enum_text.h"
 
 namespace segue::cli {

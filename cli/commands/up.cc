@@ -28,7 +28,7 @@
 #include "common/config/config_security.h"
 #include "common/config/config_values.h"
 #include "common/definitions/definitions.h"
-#include "common/net/key_file.h"
+#include "common/zmq/key_file.h"
 #include "segue/client.h"
 
 namespace segue::cli {

@@ -12,11 +12,11 @@
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/outcome.h"
 #include "cli/terminal/table_output.h"
-#include "common/api/object_json.h"
 #include "common/base/utf8.h"
 #include "common/catalog/limits.h"
 #include "common/catalog/user_tags.h"
 #include "common/crypto/password.h"
+#include "common/json/objects/object_json.h"
 
 namespace segue::cli {
 

@@ -10,8 +10,8 @@
 #include "cli/terminal/outcome.h"
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
-#include "common/api/object_json.h"
 #include "common/catalog/limits.h"
+#include "common/json/objects/object_json.h"
 #include "common/rules/queue_arguments.h"
 
 namespace segue::cli {

@@ -11,8 +11,8 @@
 
 #include "cli/terminal/console.h"
 #include "common/config/config_values.h"
-#include "common/json/json_input.h"
-#include "common/net/name_lookup.h"
+#include "common/json/reader/json_input.h"
+#include "common/zmq/name_lookup.h"
 
 namespace segue::cli {
 

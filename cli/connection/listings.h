@@ -8,7 +8,8 @@
 
 namespace segue::cli {
 
-/// Returns all objects that `each`, a function of common/protocol/listing.h, visits with `filters`.
+/// Returns all objects that `each`, a function of common/proto_helpers/listing.h, visits with
+/// `filters`.
 template <typename Object, typename Each, typename... Filters>
 client::Result<std::vector<Object>> list_all(client::Connection& connection, Each each,
                                              const Filters&... filters) {

@@ -4,7 +4,7 @@
 
 #include <cmath>
 #include "cli/terminal/table_output.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue::cli {
 

@@ -13,11 +13,11 @@
 #include <set>
 
 #include "cli/local_cluster/listen_check.h"
+#include "common/json/writer/json_output.h"
 #include "common/monitoring/cluster_health.h"
-#include "common/net/key_file.h"
 #include "common/process/regular_file.h"
-#include "common/text/json_output.h"
 #include "common/text/number_format.h"
+#include "common/zmq/key_file.h"
 
 namespace segue::cli {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "client/wire/convert.h"
-#include "common/json/field_json.h"
+#include "common/json/reader/field_json.h"
 #include "common/messages/message_ids.h"
 
 namespace segue::cli {

@@ -4,13 +4,13 @@
 #include <string_view>
 
 #include "common/base/status.h"
-#include "common/json/json_input.h"
-#include "common/text/json_output.h"
+#include "common/json/reader/json_input.h"
+#include "common/json/writer/json_output.h"
 #include "segue/value.h"
 
 namespace segue::cli {
 
-/// Return header and argument values as JSON. See common/json/field_json.h for the encoding.
+/// Return header and argument values as JSON. See common/json/reader/field_json.h for the encoding.
 std::string value_json(const client::Value& value);
 std::string table_json(const client::Table& table);
 

@@ -8,8 +8,8 @@
 #include "cli/messages/field_values.h"
 #include "common/base/utf8.h"
 #include "common/crypto/base64.h"
-#include "common/json/json_input.h"
-#include "common/text/json_output.h"
+#include "common/json/reader/json_input.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue::cli {
 

@@ -14,7 +14,7 @@
 #include "common/base/utf8.h"
 #include "common/definitions/import_notes.h"
 #include "common/definitions/mqtt_sessions.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
 

@@ -8,7 +8,7 @@
 
 #include "common/base/utf8.h"
 #include "common/config/config.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"

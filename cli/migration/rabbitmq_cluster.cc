@@ -6,9 +6,10 @@
 
 #include "cli/migration/migration_plan.h"
 #include "cli/migration/rabbitmq_objects.h"
-#include "common/api/object_json.h"
-#include "common/definitions/definitions_members.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/definitions/definitions_rabbitmq.h"
+#include "common/json/objects/object_json.h"
+#include "common/json/reader/json_members.h"
+#include "common/names/mqtt_names.h"
 
 namespace segue::cli {
 

@@ -7,7 +7,7 @@
 #include "cli/migration/broker.h"
 #include "cli/shovel/broker_url.h"
 #include "cli/terminal/console.h"
-#include "common/json/json_input.h"
+#include "common/json/reader/json_input.h"
 
 namespace segue::cli {
 

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <set>
 
-#include "common/api/object_json.h"
 #include "common/base/utf8.h"
 #include "common/catalog/limits.h"
 #include "common/crypto/password.h"
+#include "common/json/objects/object_json.h"
 #include "common/rules/queue_arguments.h"
 
 namespace segue::cli {

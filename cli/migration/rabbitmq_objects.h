@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/definitions/definitions.h"
-#include "common/json/json_input.h"
+#include "common/json/reader/json_input.h"
 
 namespace segue::cli {
 

@@ -9,7 +9,7 @@
 #include "common/base/checksum.h"
 #include "common/base/utf8.h"
 #include "common/definitions/definitions_export.h"
-#include "common/protocol/rabbitmq_names.h"
+#include "common/names/rabbitmq_names.h"
 
 namespace segue::cli {
 

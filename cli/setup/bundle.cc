@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/setup/setup_files.h"
-#include "common/json/json_input.h"
+#include "common/json/reader/json_input.h"
 
 namespace segue::cli {
 

@@ -21,9 +21,9 @@
 #include "common/config/config_values.h"
 #include "common/config/yaml_text.h"
 #include "common/crypto/password.h"
-#include "common/net/key_file.h"
+#include "common/json/writer/json_output.h"
 #include "common/text/ip_address.h"
-#include "common/text/json_output.h"
+#include "common/zmq/key_file.h"
 
 namespace segue::cli {
 

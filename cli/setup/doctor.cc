@@ -21,13 +21,13 @@
 #include "cli/setup/setup_files.h"
 #include "cli/terminal/exit_codes.h"
 #include "common/base/utf8.h"
+#include "common/certificates/certificate_expiry.h"
 #include "common/config/config_values.h"
 #include "common/config/server_startup.h"
-#include "common/fetch/certificate_expiry.h"
 #include "common/monitoring/cluster_health.h"
-#include "common/net/cluster_protocol.h"
-#include "common/net/node_probe.h"
 #include "common/text/number_format.h"
+#include "common/zmq/cluster_protocol.h"
+#include "common/zmq/node_probe.h"
 
 namespace segue::cli {
 

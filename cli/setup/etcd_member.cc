@@ -11,8 +11,8 @@
 #include "cli/setup/setup_files.h"
 #include "common/base/clock.h"
 #include "common/base/utf8.h"
-#include "common/json/json_input.h"
-#include "common/text/json_output.h"
+#include "common/json/reader/json_input.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue::cli {
 

@@ -10,7 +10,7 @@
 #include "cli/setup/machine.h"
 #include "cli/terminal/console.h"
 #include "common/config/config.h"
-#include "common/fetch/http_client.h"
+#include "common/http_client/http_client.h"
 
 namespace segue::cli {
 

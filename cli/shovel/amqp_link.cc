@@ -15,7 +15,7 @@
 
 #include "common/base/check.h"
 #include "common/base/utf8.h"
-#include "common/protocol/rabbitmq_names.h"
+#include "common/names/rabbitmq_names.h"
 
 namespace segue::cli {
 

@@ -10,7 +10,7 @@
 #include "cli/args/options.h"
 #include "cli/terminal/console.h"
 #include "common/crypto/password.h"
-#include "common/fetch/http_client.h"
+#include "common/http_client/http_client.h"
 
 namespace segue::cli {
 

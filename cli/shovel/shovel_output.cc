@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/protocol/rabbitmq_names.h"
+#include "common/names/rabbitmq_names.h"
 
 namespace segue::cli {
 

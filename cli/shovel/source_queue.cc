@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "common/base/checksum.h"
-#include "common/protocol/rabbitmq_names.h"
+#include "common/names/rabbitmq_names.h"
 #include "common/text/number_format.h"
 
 namespace segue::cli {

@@ -4,7 +4,7 @@
 
 #include "cli/terminal/console.h"
 #include "common/base/utf8.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue::cli {
 

@@ -1,6 +1,6 @@
 #include "client/link/client_keys.h"
 
-#include "common/net/key_file.h"
+#include "common/zmq/key_file.h"
 
 namespace segue::client {
 

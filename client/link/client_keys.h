@@ -3,7 +3,7 @@
 #include <string>
 
 #include "common/base/status.h"
-#include "common/net/curve_keys.h"
+#include "common/zmq/curve_keys.h"
 
 namespace segue::client {
 

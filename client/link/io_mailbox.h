@@ -6,7 +6,7 @@
 #include <mutex>
 #include <vector>
 
-#include "common/net/zmq_socket.h"
+#include "common/zmq/zmq_socket.h"
 
 namespace segue::client {
 

@@ -11,8 +11,8 @@
 #include <thread>
 #include <utility>
 
-#include "common/net/mailbox.h"
-#include "common/net/zmq_socket.h"
+#include "common/zmq/mailbox.h"
+#include "common/zmq/zmq_socket.h"
 
 namespace segue::client {
 

@@ -4,7 +4,7 @@
 
 #include "client/link/router_transport.h"
 #include "client/wire/publish_batch.h"
-#include "common/net/link.h"
+#include "common/zmq/link.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::client {

@@ -6,7 +6,7 @@
 
 #include "client/link/client_keys.h"
 #include "client/link/router_transport.h"
-#include "common/net/outgoing_connection.h"
+#include "common/zmq/outgoing_connection.h"
 
 namespace segue::client {
 

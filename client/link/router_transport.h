@@ -7,7 +7,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/status.h"
-#include "common/net/zmq_socket.h"
+#include "common/zmq/zmq_socket.h"
 #include "segue/error.h"
 
 namespace segue::client {

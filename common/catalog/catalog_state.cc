@@ -11,7 +11,7 @@
 #include "common/catalog/catalog_memory.h"
 #include "common/catalog/limits.h"
 #include "common/catalog/partitions.h"
-#include "common/protocol/known_change.h"
+#include "common/proto_helpers/known_change.h"
 
 namespace segue {
 namespace {

@@ -13,8 +13,8 @@
 #include "common/base/ids.h"
 #include "common/catalog/policies.h"
 #include "common/catalog/users.h"
-#include "common/protocol/catalog_epochs.h"
-#include "common/protocol/packed_entries.h"
+#include "common/proto_helpers/catalog_epochs.h"
+#include "common/proto_helpers/packed_entries.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue {

@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 
 namespace segue {
 namespace {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "common/base/status.h"
-#include "common/net/curve_keys.h"
+#include "common/zmq/curve_keys.h"
 
 namespace segue {
 

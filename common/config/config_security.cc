@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "common/config/config_values.h"
-#include "common/net/curve_keys.h"
-#include "common/net/key_file.h"
 #include "common/process/regular_file.h"
+#include "common/zmq/curve_keys.h"
+#include "common/zmq/key_file.h"
 
 namespace segue {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "common/config/config_tree.h"
 #include "common/config/config_values.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue {
 

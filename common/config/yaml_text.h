@@ -4,7 +4,7 @@
 #include <string_view>
 
 #include "common/base/status.h"
-#include "common/json/json_input.h"
+#include "common/json/reader/json_input.h"
 
 namespace segue {
 

@@ -8,11 +8,11 @@
 #include "common/catalog/limits.h"
 #include "common/catalog/user_tags.h"
 #include "common/crypto/password.h"
-#include "common/json/field_json.h"
+#include "common/json/reader/field_json.h"
+#include "common/json/writer/json_output.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
-#include "common/text/json_output.h"
 
 namespace segue {
 

@@ -9,7 +9,7 @@
 
 #include "common/base/status.h"
 #include "common/catalog/catalog_state.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue {

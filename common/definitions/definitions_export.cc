@@ -3,7 +3,7 @@
 #include <set>
 
 #include "common/catalog/catalog_state.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 
 namespace segue {
 

@@ -3,7 +3,7 @@
 #include <string>
 
 #include "common/definitions/definitions.h"
-#include "common/protocol/listing.h"
+#include "common/proto_helpers/listing.h"
 
 namespace segue {
 

@@ -3,8 +3,9 @@
 #include "common/catalog/user_tags.h"
 #include "common/config/yaml_text.h"
 #include "common/definitions/definitions.h"
-#include "common/definitions/definitions_members.h"
+#include "common/definitions/definitions_rabbitmq.h"
 #include "common/definitions/mqtt_sessions.h"
+#include "common/json/reader/json_members.h"
 #include "common/process/regular_file.h"
 #include "common/rules/queue_arguments.h"
 

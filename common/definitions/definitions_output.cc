@@ -7,9 +7,9 @@
 #include "common/catalog/user_tags.h"
 #include "common/config/yaml_text.h"
 #include "common/definitions/definitions.h"
-#include "common/json/field_json.h"
+#include "common/json/reader/field_json.h"
+#include "common/json/writer/json_output.h"
 #include "common/rules/catalog_checks.h"
-#include "common/text/json_output.h"
 
 namespace segue {
 

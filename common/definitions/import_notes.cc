@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "common/definitions/definitions_members.h"
+#include "common/json/reader/json_members.h"
 #include "common/monitoring/cluster_health.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"

@@ -3,8 +3,8 @@
 #include <string>
 
 #include "common/definitions/definitions.h"
-#include "common/json/json_input.h"
-#include "common/text/json_output.h"
+#include "common/json/reader/json_input.h"
+#include "common/json/writer/json_output.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue {

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "common/rules/queue_arguments.h"
 
 namespace segue {

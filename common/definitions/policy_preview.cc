@@ -7,7 +7,7 @@
 #include <map>
 
 #include "common/base/clock.h"
-#include "common/json/field_json.h"
+#include "common/json/reader/field_json.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "common/protocol/listing.h"
+#include "common/proto_helpers/listing.h"
 
 namespace segue {
 

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/http/server.h"
+#include "common/http_server/server.h"
 #include "common/metrics/loop_timer.h"
 #include "common/metrics/process_metrics.h"
 #include "common/metrics/report.h"

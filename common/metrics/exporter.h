@@ -10,9 +10,9 @@
 #include "common/base/clock.h"
 #include "common/base/status.h"
 #include "common/metrics/snapshot.h"
-#include "common/net/mailbox.h"
 #include "common/process/logging.h"
-#include "common/tcp/server.h"
+#include "common/tcp_server/server.h"
+#include "common/zmq/mailbox.h"
 
 namespace segue::metrics {
 

@@ -2,8 +2,8 @@
 #include <charconv>
 #include <cmath>
 
+#include "common/json/writer/json_output.h"
 #include "common/process/logging.h"
-#include "common/text/json_output.h"
 #include "common/text/time_text.h"
 
 namespace segue {

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/protocol/mqtt_names.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/mqtt_names.h"
+#include "common/names/reply_queue.h"
 
 namespace segue {
 

@@ -5,7 +5,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "common/routing/exchange_router.h"
 #include "common/routing/topic_trie.h"
 

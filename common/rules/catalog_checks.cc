@@ -10,8 +10,8 @@
 #include "common/base/utf8.h"
 #include "common/catalog/catalog_state.h"
 #include "common/messages/key_source.h"
-#include "common/protocol/error_cause.h"
-#include "common/protocol/rabbitmq_names.h"
+#include "common/names/rabbitmq_names.h"
+#include "common/proto_helpers/error_cause.h"
 #include "common/routing/exchange_router.h"
 #include "common/text/suggestion.h"
 

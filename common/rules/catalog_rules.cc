@@ -7,10 +7,10 @@
 #include <unordered_map>
 #include <unordered_set>
 
+#include "common/base/sharding.h"
 #include "common/catalog/catalog_memory.h"
-#include "common/protocol/error_cause.h"
-#include "common/protocol/mqtt_names.h"
-#include "common/protocol/sharding.h"
+#include "common/names/mqtt_names.h"
+#include "common/proto_helpers/error_cause.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/member_rules.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <bit>
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "common/text/parse_integer.h"
 
 namespace segue {

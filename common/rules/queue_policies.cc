@@ -8,7 +8,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"

@@ -7,7 +7,7 @@
 
 #include "common/catalog/catalog_memory.h"
 #include "common/catalog/partitions.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "common/catalog/limits.h"
-#include "common/json/field_json.h"
+#include "common/json/reader/field_json.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/policy_rules.h"
 

@@ -7,13 +7,13 @@
 #include "common/config/config_reloader.h"
 #include "common/config/server_startup.h"
 #include "common/metrics/exporter.h"
-#include "common/net/mailbox.h"
-#include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
 #include "common/service/service.h"
-#include "common/tcp/server.h"
+#include "common/tcp_server/server.h"
+#include "common/zmq/mailbox.h"
+#include "common/zmq/zmq_socket.h"
 
 namespace segue {
 

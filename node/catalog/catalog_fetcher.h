@@ -6,7 +6,7 @@
 
 #include "common/catalog/catalog_state.h"
 #include "common/config/config.h"
-#include "common/net/node_link.h"
+#include "common/zmq/node_link.h"
 
 namespace segue::node {
 

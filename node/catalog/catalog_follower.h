@@ -5,8 +5,8 @@
 #include <map>
 #include <memory>
 
-#include "common/net/node_link.h"
 #include "common/process/logging.h"
+#include "common/zmq/node_link.h"
 #include "node/catalog/catalog_copy.h"
 
 namespace segue::node {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "common/catalog/membership.h"
-#include "common/net/node_probe.h"
+#include "common/zmq/node_probe.h"
 
 namespace segue::node {
 

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/net/node_link.h"
+#include "common/zmq/node_link.h"
 #include "node/catalog/absent_routers.h"
 #include "node/catalog/catalog_roles.h"
 #include "node/catalog/catalog_start.h"

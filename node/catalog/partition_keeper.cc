@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/catalog/partitions.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
 #include "node/shards/host/host_statistics.h"

@@ -10,10 +10,10 @@
 
 #include "common/base/clock.h"
 #include "common/catalog/catalog_state.h"
-#include "common/net/zmq_socket.h"
+#include "common/json/writer/json_output.h"
 #include "common/process/program_error.h"
-#include "common/text/json_output.h"
 #include "common/text/number_format.h"
+#include "common/zmq/zmq_socket.h"
 #include "node/base/exit_codes.h"
 #include "node/tools/cluster_backup.h"
 #include "node/tools/data_check_run.h"

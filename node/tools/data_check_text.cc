@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "common/base/utf8.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 #include "common/text/number_format.h"
 
 namespace segue::node {

@@ -6,7 +6,7 @@
 #include <iterator>
 #include <string_view>
 
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 #include "common/text/number_format.h"
 
 namespace segue::node {

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/base/utf8.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/reply_queue.h"
 #include "common/rules/queue_arguments.h"
 #include "router/amqp/fields.h"
 #include "router/base/errors.h"

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "common/protocol/rabbitmq_names.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/rabbitmq_names.h"
+#include "common/names/reply_queue.h"
 #include "router/amqp/consumers.h"
 #include "router/amqp/errors.h"
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "common/base/utf8.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/reply_queue.h"
 #include "common/routing/exchange_router.h"
 #include "router/amqp/consumers.h"
 #include "router/amqp/fields.h"

@@ -2,7 +2,7 @@
 
 #include <fmt/core.h>
 
-#include "common/api/object_json.h"
+#include "common/json/objects/object_json.h"
 #include "router/amqp/wire.h"
 #include "router/amqp10/errors.h"
 #include "router/base/errors.h"

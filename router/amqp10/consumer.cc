@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/protocol/reply_queue.h"
+#include "common/names/reply_queue.h"
 #include "common/rules/queue_arguments.h"
 #include "router/amqp/errors.h"
 #include "router/amqp10/addresses.h"

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/api/object_json.h"
 #include "common/crypto/base64.h"
-#include "common/protocol/reply_queue.h"
+#include "common/json/objects/object_json.h"
+#include "common/names/reply_queue.h"
 #include "common/rules/queue_arguments.h"
 #include "router/amqp/errors.h"
 #include "router/amqp/fields.h"

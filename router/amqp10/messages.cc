@@ -10,7 +10,7 @@
 #include "common/catalog/user_tags.h"
 #include "common/messages/expiry.h"
 #include "common/messages/redrive.h"
-#include "common/protocol/error_cause.h"
+#include "common/proto_helpers/error_cause.h"
 #include "router/amqp/properties.h"
 #include "router/amqp10/errors.h"
 #include "router/amqp10/header_values.h"

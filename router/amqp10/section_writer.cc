@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <charconv>
 
-#include "common/api/object_json.h"
-#include "common/protocol/mqtt_names.h"
-#include "common/protocol/rabbitmq_names.h"
+#include "common/json/objects/object_json.h"
+#include "common/names/mqtt_names.h"
+#include "common/names/rabbitmq_names.h"
 #include "router/amqp/fields.h"
 #include "router/amqp/properties.h"
 #include "router/amqp10/addresses.h"

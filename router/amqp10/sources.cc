@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/protocol/rabbitmq_names.h"
+#include "common/names/rabbitmq_names.h"
 #include "router/amqp10/errors.h"
 #include "router/base/errors.h"
 

@@ -11,7 +11,7 @@
 
 #include "common/base/status.h"
 #include "common/catalog/user_tags.h"
-#include "common/protocol/listing.h"
+#include "common/proto_helpers/listing.h"
 #include "router/base/errors.h"
 #include "router/base/ids.h"
 #include "router/login/credentials.h"

@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/http/message.h"
-#include "common/json/json_input.h"
-#include "common/text/json_output.h"
+#include "common/http_server/message.h"
+#include "common/json/reader/json_input.h"
+#include "common/json/writer/json_output.h"
 #include "router/api/api_session.h"
 #include "router/api/request_budget.h"
 #include "router/base/url.h"

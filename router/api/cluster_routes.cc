@@ -1,7 +1,7 @@
 #include <algorithm>
 
-#include "common/api/cluster_json.h"
-#include "common/api/object_json.h"
+#include "common/json/objects/cluster_json.h"
+#include "common/json/objects/object_json.h"
 #include "common/monitoring/cluster_health.h"
 #include "common/routing/exchange_router.h"
 #include "common/text/enum_text.h"

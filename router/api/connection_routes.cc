@@ -4,8 +4,8 @@
 #include <functional>
 #include <map>
 
-#include "common/api/object_json.h"
 #include "common/base/utf8.h"
+#include "common/json/objects/object_json.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
 

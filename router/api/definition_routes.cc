@@ -4,11 +4,11 @@
 #include <span>
 #include <utility>
 
-#include "common/api/object_json.h"
 #include "common/catalog/limits.h"
 #include "common/definitions/definitions_export.h"
 #include "common/definitions/import_notes.h"
 #include "common/definitions/import_plan.h"
+#include "common/json/objects/object_json.h"
 #include "router/api/routes.h"
 
 namespace segue::router::api {

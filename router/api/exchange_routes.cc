@@ -1,8 +1,8 @@
 #include <map>
 
-#include "common/api/object_json.h"
-#include "common/definitions/definitions_members.h"
-#include "common/json/field_json.h"
+#include "common/json/objects/object_json.h"
+#include "common/json/reader/field_json.h"
+#include "common/json/reader/json_members.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
 

@@ -8,8 +8,8 @@
 
 #include "common/base/checksum.h"
 #include "common/config/config_values.h"
-#include "common/net/connection_guard.h"
 #include "common/process/descriptor_limit.h"
+#include "common/sockets/connection_guard.h"
 #include "router/api/embedded_files.h"
 #include "router/api/request_guard.h"
 #include "router/base/errors.h"

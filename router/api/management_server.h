@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/config/config.h"
-#include "common/http/server.h"
+#include "common/http_server/server.h"
 #include "common/process/logging.h"
 #include "router/api/api_session.h"
 #include "router/api/request_budget.h"

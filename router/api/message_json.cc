@@ -4,7 +4,7 @@
 
 #include "common/base/utf8.h"
 #include "common/crypto/base64.h"
-#include "common/definitions/definitions_members.h"
+#include "common/json/reader/json_members.h"
 #include "router/api/call.h"
 #include "router/publish/extra_keys.h"
 

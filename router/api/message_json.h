@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "common/json/json_input.h"
-#include "common/text/json_output.h"
+#include "common/json/reader/json_input.h"
+#include "common/json/writer/json_output.h"
 #include "router/api/api_session.h"
 
 namespace segue::router::api {

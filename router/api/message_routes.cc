@@ -5,7 +5,7 @@
 #include <map>
 
 #include "common/base/checksum.h"
-#include "common/definitions/definitions_members.h"
+#include "common/json/reader/json_members.h"
 #include "common/messages/redrive.h"
 #include "router/api/message_json.h"
 #include "router/api/routes.h"

@@ -1,5 +1,5 @@
-#include "common/api/monitoring_json.h"
-#include "common/definitions/definitions_members.h"
+#include "common/json/objects/monitoring_json.h"
+#include "common/json/reader/json_members.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
 

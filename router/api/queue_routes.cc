@@ -6,8 +6,8 @@
 #include <span>
 #include <tuple>
 
-#include "common/api/object_json.h"
-#include "common/definitions/definitions_members.h"
+#include "common/json/objects/object_json.h"
+#include "common/json/reader/json_members.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
 #include "router/base/errors.h"

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "common/http/message.h"
+#include "common/http_server/message.h"
 #include "router/login/credentials.h"
 
 namespace segue::router::api {

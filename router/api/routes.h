@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "common/monitoring/cluster_health.h"
-#include "common/protocol/listing.h"
+#include "common/proto_helpers/listing.h"
 #include "router/api/call.h"
 #include "router/api/listing.h"
 

@@ -1,7 +1,7 @@
 #include <map>
 
-#include "common/api/cluster_json.h"
-#include "common/definitions/definitions_members.h"
+#include "common/json/objects/cluster_json.h"
+#include "common/json/reader/json_members.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
 

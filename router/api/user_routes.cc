@@ -1,10 +1,10 @@
 #include <algorithm>
 
-#include "common/api/object_json.h"
 #include "common/catalog/limits.h"
 #include "common/catalog/user_tags.h"
 #include "common/crypto/password.h"
-#include "common/definitions/definitions_members.h"
+#include "common/json/objects/object_json.h"
+#include "common/json/reader/json_members.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
 

@@ -1,6 +1,6 @@
-#include "common/api/object_json.h"
 #include "common/catalog/limits.h"
-#include "common/definitions/definitions_members.h"
+#include "common/json/objects/object_json.h"
+#include "common/json/reader/json_members.h"
 #include "router/api/listing.h"
 #include "router/api/routes.h"
 

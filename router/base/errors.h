@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "common/base/utf8.h"
-#include "common/protocol/error_cause.h"
+#include "common/proto_helpers/error_cause.h"
 
 namespace segue::router {
 

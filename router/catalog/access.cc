@@ -9,8 +9,8 @@
 
 #include "common/catalog/catalog_state.h"
 #include "common/catalog/user_tags.h"
-#include "common/protocol/mqtt_names.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/mqtt_names.h"
+#include "common/names/reply_queue.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"
 #include "router/base/errors.h"

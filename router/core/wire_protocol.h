@@ -8,7 +8,7 @@
 #include "common/config/config.h"
 #include "common/metrics/report.h"
 #include "common/process/logging.h"
-#include "common/tcp/socket.h"
+#include "common/tcp_server/socket.h"
 #include "router/base/memory_shares.h"
 
 namespace segue::v1 {

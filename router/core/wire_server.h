@@ -5,7 +5,7 @@
 #include <unordered_map>
 #include <utility>
 
-#include "common/net/connection_guard.h"
+#include "common/sockets/connection_guard.h"
 #include "router/core/wire_protocol.h"
 
 namespace segue::router {

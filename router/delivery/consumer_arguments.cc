@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "common/base/utf8.h"
-#include "common/protocol/rabbitmq_names.h"
+#include "common/names/rabbitmq_names.h"
 #include "common/rules/queue_arguments.h"
 #include "router/base/errors.h"
 

@@ -9,7 +9,7 @@
 
 #include "common/base/utf8.h"
 #include "common/catalog/partitions.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/reply_queue.h"
 #include "common/routing/routing_budget.h"
 #include "common/text/number_format.h"
 #include "router/base/errors.h"

@@ -12,8 +12,8 @@
 #include "common/base/check.h"
 #include "common/config/config_values.h"
 #include "common/crypto/base64.h"
-#include "common/definitions/definitions_members.h"
-#include "common/fetch/http_client.h"
+#include "common/http_client/http_client.h"
+#include "common/json/reader/json_members.h"
 #include "common/process/regular_file.h"
 
 namespace segue::router {

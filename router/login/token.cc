@@ -15,7 +15,7 @@
 #include "common/base/utf8.h"
 #include "common/catalog/user_tags.h"
 #include "common/crypto/base64.h"
-#include "common/definitions/definitions_members.h"
+#include "common/json/reader/json_members.h"
 
 namespace segue::router {
 

@@ -10,8 +10,8 @@
 #include "common/base/utf8.h"
 #include "common/catalog/partitions.h"
 #include "common/monitoring/cluster_health.h"
-#include "common/protocol/listing.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
+#include "common/proto_helpers/listing.h"
 #include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "common/catalog/user_tags.h"
-#include "common/protocol/listing.h"
+#include "common/proto_helpers/listing.h"
 
 namespace segue::router {
 

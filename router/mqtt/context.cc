@@ -2,7 +2,7 @@
 
 #include <fmt/core.h>
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 
 namespace segue::router::mqtt {
 

@@ -7,7 +7,7 @@
 
 #include "common/base/utf8.h"
 #include "common/messages/expiry.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "router/amqp10/addresses.h"
 #include "router/amqp10/section_reader.h"
 #include "router/mqtt/topics.h"

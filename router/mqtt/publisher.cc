@@ -1,6 +1,6 @@
 #include "router/mqtt/publisher.h"
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "router/mqtt/topics.h"
 
 namespace segue::router::mqtt {

@@ -1,6 +1,6 @@
 #include "router/mqtt/retained_reader.h"
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "router/base/errors.h"
 #include "router/mqtt/topics.h"
 

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "router/base/errors.h"
 
 namespace segue::router::mqtt {

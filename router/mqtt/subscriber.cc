@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
 #include "router/catalog/access.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "router/mqtt/topics.h"
 
 namespace segue::router::mqtt {

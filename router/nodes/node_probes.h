@@ -6,7 +6,7 @@
 
 #include "common/base/loop_time.h"
 #include "common/catalog/catalog_state.h"
-#include "common/net/node_probe.h"
+#include "common/zmq/node_probe.h"
 
 namespace segue::router {
 

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/protocol/mqtt_names.h"
-#include "common/protocol/throttle.h"
+#include "common/names/mqtt_names.h"
+#include "common/proto_helpers/throttle.h"
 #include "router/base/errors.h"
 
 namespace segue::router {

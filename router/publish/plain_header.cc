@@ -5,7 +5,7 @@
 #include "common/base/utf8.h"
 #include "common/messages/expiry.h"
 #include "common/messages/wire_scan.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/reply_queue.h"
 #include "common/routing/exchange_router.h"
 #include "segue/v1/types.pb.h"
 

@@ -11,9 +11,9 @@
 
 #include "common/base/utf8.h"
 #include "common/catalog/replica_sets.h"
-#include "common/protocol/listing.h"
-#include "common/protocol/mqtt_names.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/mqtt_names.h"
+#include "common/names/reply_queue.h"
+#include "common/proto_helpers/listing.h"
 #include "common/routing/topic_trie.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "common/catalog/user_tags.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/reply_queue.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/enum_text.h"
 

@@ -7,7 +7,7 @@
 
 #include "common/catalog/membership.h"
 #include "common/monitoring/cluster_health.h"
-#include "common/net/cluster_protocol.h"
+#include "common/zmq/cluster_protocol.h"
 
 namespace segue::router {
 

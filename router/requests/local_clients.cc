@@ -8,7 +8,7 @@
 #include "common/base/utf8.h"
 #include "common/catalog/catalog_memory.h"
 #include "common/monitoring/cluster_health.h"
-#include "common/protocol/error_cause.h"
+#include "common/proto_helpers/error_cause.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
 

@@ -2,7 +2,7 @@
 
 #include <fmt/core.h>
 
-#include "common/protocol/reply_queue.h"
+#include "common/names/reply_queue.h"
 #include "router/catalog/access.h"
 #include "router/requests/audit.h"
 

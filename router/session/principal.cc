@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/catalog/user_tags.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 
 namespace segue::router {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <limits>
 
-#include "common/protocol/throttle.h"
+#include "common/proto_helpers/throttle.h"
 
 namespace segue::router {
 

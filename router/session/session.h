@@ -13,7 +13,7 @@
 #include "common/base/bytes.h"
 #include "common/base/loop_time.h"
 #include "common/base/status.h"
-#include "common/net/borrowed_socket.h"
+#include "common/sockets/borrowed_socket.h"
 #include "router/base/ids.h"
 #include "router/session/principal.h"
 #include "router/session/publish_ledger.h"

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/protocol/rabbitmq_names.h"
-#include "common/protocol/reply_queue.h"
+#include "common/names/rabbitmq_names.h"
+#include "common/names/reply_queue.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
 #include "router/amqp/fields.h"

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "common/base/bytes.h"
-#include "common/net/borrowed_socket.h"
-#include "common/net/zmq_socket.h"
+#include "common/sockets/borrowed_socket.h"
+#include "common/zmq/zmq_socket.h"
 
 namespace segue::router {
 

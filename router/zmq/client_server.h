@@ -5,8 +5,8 @@
 
 #include "common/base/loop_time.h"
 #include "common/config/config.h"
-#include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
+#include "common/zmq/zmq_socket.h"
 #include "router/core/session_core.h"
 #include "router/zmq/client_output.h"
 #include "router/zmq/zmq_session.h"

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "common/base/loop_time.h"
-#include "common/net/link.h"
+#include "common/zmq/link.h"
 #include "router/session/session.h"
 #include "router/zmq/client_output.h"
 

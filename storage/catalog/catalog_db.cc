@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/protocol/catalog_epochs.h"
-#include "common/protocol/known_change.h"
+#include "common/proto_helpers/catalog_epochs.h"
+#include "common/proto_helpers/known_change.h"
 #include "storage/catalog/catalog_image.h"
 #include "storage/catalog/catalog_sqlite.h"
 #include "storage/io/format_version.h"

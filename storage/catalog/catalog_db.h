@@ -8,7 +8,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/status.h"
-#include "common/protocol/packed_entries.h"
+#include "common/proto_helpers/packed_entries.h"
 #include "segue/v1/catalog.pb.h"
 #include "storage/io/failed_sync.h"
 #include "storage/io/file_system.h"

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "common/protocol/packed_entries.h"
+#include "common/proto_helpers/packed_entries.h"
 
 namespace segue::storage {
 

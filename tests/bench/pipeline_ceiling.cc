@@ -13,7 +13,7 @@
 
 #include "cli/args/help.h"
 #include "cli/args/parser.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 #include "tests/bench/ceiling/load_client.h"
 #include "tests/bench/ceiling/stages.h"
 #include "tests/bench/ceiling/sync_file.h"

@@ -12,9 +12,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/net/curve_keys.h"
-#include "common/net/key_file.h"
-#include "common/net/outgoing_connection.h"
+#include "common/zmq/curve_keys.h"
+#include "common/zmq/key_file.h"
+#include "common/zmq/outgoing_connection.h"
 #include "segue/v1/peer.pb.h"
 #include "tests/fakes/test_cluster.h"
 

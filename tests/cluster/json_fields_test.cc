@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/json/json_input.h"
+#include "common/json/reader/json_input.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
 

@@ -7,8 +7,8 @@
 #include <regex>
 #include <set>
 
-#include "common/net/cluster_protocol.h"
-#include "common/net/node_link.h"
+#include "common/zmq/cluster_protocol.h"
+#include "common/zmq/node_link.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"

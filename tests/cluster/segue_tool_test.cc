@@ -8,7 +8,7 @@
 #include <optional>
 #include <regex>
 
-#include "common/net/zmq_socket.h"
+#include "common/zmq/zmq_socket.h"
 #include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"

@@ -13,7 +13,7 @@
 
 #include "client/link/router_transport.h"
 #include "common/messages/message_batch.h"
-#include "common/net/zmq_socket.h"
+#include "common/zmq/zmq_socket.h"
 #include "segue/v1/client.pb.h"
 #include "tests/fakes/eventually.h"
 

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/tcp/websocket.h"
+#include "common/tcp_server/websocket.h"
 
 namespace segue::tcp {
 

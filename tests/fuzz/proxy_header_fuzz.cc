@@ -2,7 +2,7 @@
 // whichever bytes follow it.
 #include <cstdint>
 
-#include "common/tcp/proxy.h"
+#include "common/tcp_server/proxy.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t size) {
   namespace tcp = segue::tcp;

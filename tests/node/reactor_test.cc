@@ -5,7 +5,7 @@
 #include <memory>
 #include <optional>
 
-#include "common/net/cluster_protocol.h"
+#include "common/zmq/cluster_protocol.h"
 #include "node/cluster/single_copy/catalog_placement.h"
 #include "node/peer_dispatch.h"
 #include "tests/fakes/fake_catalog_db.h"

@@ -11,8 +11,8 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/sharding.h"
 #include "common/config/config.h"
-#include "common/protocol/sharding.h"
 #include "router/router.h"
 #include "segue/v1/client.pb.h"
 #include "segue/v1/peer.pb.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/net/node_link.h"
+#include "common/zmq/node_link.h"
 #include "tests/simulation/host.h"
 
 namespace segue::simulation {

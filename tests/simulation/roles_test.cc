@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "common/base/sharding.h"
 #include "common/catalog/replica_sets.h"
-#include "common/protocol/sharding.h"
 #include "tests/simulation/scenario.h"
 
 namespace segue::simulation {

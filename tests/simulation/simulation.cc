@@ -7,8 +7,8 @@
 #include <cstddef>
 #include <map>
 
-#include "common/protocol/mqtt_names.h"
-#include "common/protocol/sharding.h"
+#include "common/base/sharding.h"
+#include "common/names/mqtt_names.h"
 #include "tests/fakes/environment.h"
 
 namespace segue::simulation {

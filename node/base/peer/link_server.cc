@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/net/cluster_protocol.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
+#include "common/zmq/cluster_protocol.h"
 
 namespace segue::node {
 namespace {

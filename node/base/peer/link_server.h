@@ -13,9 +13,9 @@
 
 #include "common/base/clock.h"
 #include "common/catalog/catalog_state.h"
-#include "common/net/link.h"
-#include "common/net/listener.h"
 #include "common/process/logging.h"
+#include "common/zmq/link.h"
+#include "common/zmq/listener.h"
 #include "node/base/peer/lost_routers.h"
 #include "node/base/peer/peer_handler.h"
 #include "node/base/peer/peer_outbox.h"

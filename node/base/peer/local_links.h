@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/net/node_link.h"
+#include "common/zmq/node_link.h"
 #include "node/base/peer/link_server.h"
 
 namespace segue::node {

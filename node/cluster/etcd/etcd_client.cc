@@ -12,7 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/crypto/base64.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue::node {
 namespace {

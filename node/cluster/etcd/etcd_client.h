@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "common/config/config.h"
-#include "common/fetch/http_client.h"
-#include "common/json/json_input.h"
+#include "common/http_client/http_client.h"
+#include "common/json/reader/json_input.h"
 #include "node/cluster/replication/record_store.h"
 
 namespace segue::node {

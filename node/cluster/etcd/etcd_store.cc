@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "common/base/check.h"
-#include "common/fetch/certificate_expiry.h"
+#include "common/certificates/certificate_expiry.h"
 #include "common/process/regular_file.h"
 
 namespace segue::node {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/catalog/replica_sets.h"
-#include "common/protocol/throttle.h"
+#include "common/proto_helpers/throttle.h"
 #include "node/base/shard_layout.h"
 
 namespace segue::node {

@@ -8,7 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/catalog/replica_sets.h"
-#include "common/protocol/throttle.h"
+#include "common/proto_helpers/throttle.h"
 #include "common/text/number_format.h"
 #include "node/base/shard_layout.h"
 #include "node/cluster/replication/election.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/net/node_link.h"
+#include "common/zmq/node_link.h"
 #include "node/cluster/replication/pace_monitor.h"
 #include "segue/v1/replication.pb.h"
 

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "common/config/config.h"
-#include "common/net/cluster_protocol.h"
+#include "common/zmq/cluster_protocol.h"
 #include "node/base/peer/link_server.h"
 #include "node/base/shard_layout.h"
 #include "node/catalog/node_catalog.h"

@@ -3,7 +3,7 @@
 #include <chrono>
 #include <utility>
 
-#include "common/protocol/throttle.h"
+#include "common/proto_helpers/throttle.h"
 
 namespace segue::node {
 namespace {

@@ -6,7 +6,7 @@
 #include <set>
 #include <string>
 
-#include "common/net/node_link.h"
+#include "common/zmq/node_link.h"
 #include "node/base/peer/peer_output.h"
 #include "node/shards/host/shard_host.h"
 #include "storage/api/disk_maintenance.h"

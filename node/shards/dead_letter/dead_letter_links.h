@@ -10,9 +10,9 @@
 #include "common/base/clock.h"
 #include "common/base/random.h"
 #include "common/catalog/catalog_state.h"
-#include "common/net/node_link.h"
 #include "common/process/logging.h"
 #include "common/routing/compiled_exchanges.h"
+#include "common/zmq/node_link.h"
 #include "node/shards/dead_letter/dead_letter_transport.h"
 
 namespace segue::node {

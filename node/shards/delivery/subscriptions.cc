@@ -8,7 +8,7 @@
 #include <string>
 #include <utility>
 
-#include "common/protocol/error_cause.h"
+#include "common/proto_helpers/error_cause.h"
 #include "common/text/number_format.h"
 #include "node/base/status_error.h"
 #include "node/shards/delivery/stream_reader.h"

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "common/catalog/partitions.h"
-#include "common/protocol/mqtt_names.h"
-#include "common/protocol/throttle.h"
+#include "common/names/mqtt_names.h"
+#include "common/proto_helpers/throttle.h"
 #include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
 #include "node/base/incremental_task_queue.h"

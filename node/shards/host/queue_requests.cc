@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "common/base/utf8.h"
-#include "common/protocol/error_cause.h"
+#include "common/proto_helpers/error_cause.h"
 #include "common/text/number_format.h"
 #include "node/base/status_error.h"
 #include "node/shards/host/last_value_indexer.h"

@@ -8,7 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/clock.h"
-#include "common/net/zmq_socket.h"
+#include "common/zmq/zmq_socket.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::bench {

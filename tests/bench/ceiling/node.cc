@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/base/check.h"
-#include "common/net/zmq_socket.h"
+#include "common/zmq/zmq_socket.h"
 #include "segue/v1/client.pb.h"
 #include "tests/bench/ceiling/stages.h"
 

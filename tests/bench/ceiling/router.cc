@@ -1,6 +1,6 @@
 #include <cstdio>
 
-#include "common/net/zmq_socket.h"
+#include "common/zmq/zmq_socket.h"
 #include "segue/v1/client.pb.h"
 #include "tests/bench/ceiling/stages.h"
 

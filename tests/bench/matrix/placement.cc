@@ -4,8 +4,8 @@
 #include <map>
 #include <thread>
 
+#include "common/base/sharding.h"
 #include "common/monitoring/cluster_health.h"
-#include "common/protocol/sharding.h"
 #include "tests/bench/matrix/bench_client.h"
 
 namespace segue::bench {

@@ -6,7 +6,7 @@
 #include <fstream>
 
 #include "cli/local_cluster/cluster_plan.h"
-#include "common/text/json_output.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue::bench {
 

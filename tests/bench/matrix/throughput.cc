@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "cli/local_cluster/child_process.h"
-#include "common/net/key_file.h"
+#include "common/zmq/key_file.h"
 #include "tests/bench/matrix/benchmarks.h"
 #include "tests/bench/matrix/test_bed.h"
 

@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/load/cluster_cpu.h"
-#include "common/json/json_input.h"
+#include "common/json/reader/json_input.h"
 #include "common/monitoring/cluster_health.h"
 #include "common/process/machine.h"
 #include "tests/fakes/text_proto.h"

@@ -4,8 +4,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/api/cluster_json.h"
-#include "common/json/json_input.h"
+#include "common/json/objects/cluster_json.h"
+#include "common/json/reader/json_input.h"
 #include "tests/fakes/text_proto.h"
 
 namespace segue::cli {

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/json/json_input.h"
+#include "common/json/reader/json_input.h"
 
 namespace segue::cli {
 namespace {

@@ -12,8 +12,8 @@
 #include "cli/local_cluster/cluster_plan.h"
 #include "cli/local_cluster/cluster_readiness.h"
 #include "cli/local_cluster/listen_check.h"
-#include "common/net/zmq_socket.h"
 #include "common/process/machine.h"
+#include "common/zmq/zmq_socket.h"
 #include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 

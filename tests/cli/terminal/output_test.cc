@@ -6,8 +6,8 @@
 
 #include "cli/terminal/table_output.h"
 #include "common/crypto/base64.h"
-#include "common/json/json_input.h"
-#include "common/text/json_output.h"
+#include "common/json/reader/json_input.h"
+#include "common/json/writer/json_output.h"
 
 namespace segue::cli {
 namespace {

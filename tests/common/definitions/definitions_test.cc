@@ -7,7 +7,7 @@
 #include <fstream>
 
 #include "common/crypto/password.h"
-#include "common/json/field_json.h"
+#include "common/json/reader/field_json.h"
 
 namespace segue {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/json/field_json.h"
+#include "common/json/reader/field_json.h"
 
 namespace segue {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <memory>
 
-#include "common/net/cluster_protocol.h"
+#include "common/zmq/cluster_protocol.h"
 #include "node/catalog/catalog_feed.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_catalog_db.h"

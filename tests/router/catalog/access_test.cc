@@ -1,5 +1,5 @@
 #include "router/catalog/access.h"
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>

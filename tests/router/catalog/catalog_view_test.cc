@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/protocol/mqtt_names.h"
+#include "common/names/mqtt_names.h"
 #include "router/base/errors.h"
 #include "segue/v1/peer.pb.h"
 

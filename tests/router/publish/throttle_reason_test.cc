@@ -1,7 +1,7 @@
 // Tests the reason that a router reports for a slow publisher.
 #include <gtest/gtest.h>
 
-#include "common/protocol/throttle.h"
+#include "common/proto_helpers/throttle.h"
 #include "tests/router/router_fixture.h"
 
 namespace segue::router {

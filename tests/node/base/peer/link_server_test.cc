@@ -9,7 +9,7 @@
 #include <iostream>
 
 #include "common/base/random.h"
-#include "common/net/cluster_protocol.h"
+#include "common/zmq/cluster_protocol.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_network.h"
 

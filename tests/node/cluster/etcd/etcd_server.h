@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/fetch/http_client.h"
+#include "common/http_client/http_client.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/reserved_port.h"
 

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/net/cluster_protocol.h"
+#include "common/zmq/cluster_protocol.h"
 #include "node/base/peer/link_server.h"
 #include "node/cluster/placement/placement_controller.h"
 #include "tests/fakes/capture_logger.h"

@@ -4,7 +4,7 @@
 
 #include <memory>
 
-#include "common/net/cluster_protocol.h"
+#include "common/zmq/cluster_protocol.h"
 #include "node/base/peer/link_server.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_network.h"

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/protocol/throttle.h"
+#include "common/proto_helpers/throttle.h"
 #include "tests/node/shards/host/movable_node.h"
 
 namespace segue::node {

@@ -1,1 +1,0 @@
-segue_library(segue_fetch LIBRARIES segue_base CURL::libcurl OpenSSL::Crypto)

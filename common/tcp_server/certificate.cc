@@ -1,0 +1,128 @@
+#include "common/tcp_server/certificate.h"
+
+#include <fmt/core.h>
+
+#include <boost/asio/ssl/context.hpp>
+#include <sstream>
+
+#include "common/certificates/certificate_expiry.h"
+#include "common/process/regular_file.h"
+
+namespace segue::tcp {
+namespace {
+
+constexpr std::size_t kMaxPemBytes = 1 << 20;
+constexpr const char* kDefaultCiphers = "ECDHE+AESGCM:ECDHE+CHACHA20";
+// Omits the finite-field groups, with which a client can make a handshake 100 times as expensive.
+constexpr const char* kKeyExchangeGroups = "X25519:P-256:P-384:P-521";
+
+Status invalid(const std::string& where, std::string_view problem) {
+  return {Code::kInvalidConfig, fmt::format("{}: {}", where, problem)};
+}
+
+Status set_ciphers(SSL_CTX* context, const std::vector<std::string>& lists) {
+  std::string tls12 = lists.empty() ? kDefaultCiphers : "";
+  std::string tls13;
+  for (const std::string& list : lists) {
+    std::istringstream names(list);
+    for (std::string name; std::getline(names, name, ':');) {
+      const bool is_tls13 = name.starts_with("TLS_");
+      // OpenSSL would skip a misspelled name in a list.
+      if (name.find_first_of("!-+@") != 0 &&
+          (is_tls13 ? SSL_CTX_set_ciphersuites : SSL_CTX_set_cipher_list)(context, name.c_str()) !=
+              1) {
+        return invalid("tls.ciphers",
+                       fmt::format("unknown cipher '{}'; see `openssl ciphers -v`", name));
+      }
+      (is_tls13 ? tls13 : tls12) += name + ':';
+    }
+  }
+  SSL_CTX_set_min_proto_version(context, tls12.empty() ? TLS1_3_VERSION : TLS1_2_VERSION);
+  if ((tls12.empty() || SSL_CTX_set_cipher_list(context, tls12.c_str()) == 1) &&
+      (tls13.empty() || SSL_CTX_set_ciphersuites(context, tls13.c_str()) == 1)) {
+    return {};
+  }
+  return invalid("tls.ciphers", "the list excludes every cipher; see `openssl ciphers -v`");
+}
+
+void set_protocol_options(SSL_CTX* context) {
+  // A resumed session would skip the verification of the client's certificate.
+  SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+  SSL_CTX_set_num_tickets(context, 0);
+  SSL_CTX_set_options(context,
+                      SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_CIPHER_SERVER_PREFERENCE);
+  SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_RELEASE_BUFFERS);
+  SSL_CTX_set_read_ahead(context, 1);
+  SEGUE_CHECK(SSL_CTX_set1_groups_list(context, kKeyExchangeGroups) == 1);
+}
+
+}  // namespace
+
+Result<Certificate> load_certificate(const TlsConfig& config) {
+  namespace asio = boost::asio;
+  const std::string& certificate_file = config.certificate_file;
+  const std::string& key_file = config.key_file;
+  const std::string& client_ca_file = config.client_ca_file;
+  const Result<std::string> chain = read_regular_file(certificate_file, kMaxPemBytes);
+  if (!chain) return invalid(certificate_file, chain.status().message());
+  const Result<std::string> key = read_regular_file(key_file, kMaxPemBytes);
+  if (!key) return invalid(key_file, key.status().message());
+  const auto context = std::make_shared<asio::ssl::context>(asio::ssl::context::tls_server);
+  const Certificate certificate{
+      {context, context->native_handle()}, !client_ca_file.empty(), certificate_expiry_ms(*chain)};
+  set_protocol_options(context->native_handle());
+  SEGUE_RETURN_IF_ERROR(set_ciphers(context->native_handle(), config.ciphers));
+  // Without a callback, OpenSSL would ask for an encrypted key's passphrase on the terminal.
+  context->set_password_callback([](std::size_t, auto) { return std::string(); });
+  boost::system::error_code error;
+  context->use_certificate_chain(asio::buffer(*chain), error);
+  if (error) return invalid(certificate_file, "not a PEM certificate chain: " + error.message());
+  context->use_private_key(asio::buffer(*key), asio::ssl::context::pem, error);
+  if (error || SSL_CTX_check_private_key(context->native_handle()) != 1) {
+    return invalid(key_file, "not the unencrypted PEM private key of " + certificate_file);
+  }
+  if (client_ca_file.empty()) return certificate;
+  const Result<std::string> authorities = read_regular_file(client_ca_file, kMaxPemBytes);
+  if (!authorities) return invalid(client_ca_file, authorities.status().message());
+  context->add_certificate_authority(asio::buffer(*authorities), error);
+  if (error) return invalid(client_ca_file, "not a list of PEM certificates: " + error.message());
+  return certificate;
+}
+
+std::string client_name_of(const SSL& connection) {
+  X509* const certificate = SSL_get0_peer_certificate(&connection);
+  if (certificate == nullptr) return {};
+  const X509_NAME* const subject = X509_get_subject_name(certificate);
+  const int index = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+  if (index < 0) return {};
+  unsigned char* text = nullptr;
+  const int size =
+      ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, index)));
+  if (size < 0) return {};
+  std::string name(reinterpret_cast<char*>(text), static_cast<std::size_t>(size));
+  OPENSSL_free(text);
+  return name;
+}
+
+std::function<Status()> client_verifier_of(const SSL& connection,
+                                           std::shared_ptr<const CurrentCertificate> current) {
+  if (SSL_get0_peer_certificate(&connection) == nullptr) return nullptr;
+  const std::shared_ptr<STACK_OF(X509)> chain(
+      X509_chain_up_ref(SSL_get0_verified_chain(&connection)),
+      [](STACK_OF(X509) * owned) { sk_X509_pop_free(owned, X509_free); });
+  return [chain, source = std::move(current)]() -> Status {
+    const Certificate server = source->get();
+    const std::unique_ptr<X509_STORE_CTX, void (*)(X509_STORE_CTX*)> check(X509_STORE_CTX_new(),
+                                                                           X509_STORE_CTX_free);
+    SEGUE_CHECK(check != nullptr &&
+                X509_STORE_CTX_init(check.get(), SSL_CTX_get_cert_store(server.context.get()),
+                                    sk_X509_value(chain.get(), 0), chain.get()) == 1);
+    X509_STORE_CTX_set_default(check.get(), "ssl_client");
+    if (X509_verify_cert(check.get()) == 1) return {};
+    return {Code::kAccessRefused,
+            fmt::format("the client certificate is no longer valid: {}",
+                        X509_verify_cert_error_string(X509_STORE_CTX_get_error(check.get())))};
+  };
+}
+
+}  // namespace segue::tcp

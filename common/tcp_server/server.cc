@@ -1,0 +1,175 @@
+#include "common/tcp_server/server.h"
+
+#include <fmt/core.h>
+
+#include <boost/asio/executor_work_guard.hpp>
+#include <sstream>
+
+#include "common/tcp_server/server_loop.h"
+
+namespace segue::tcp {
+
+namespace asio = boost::asio;
+using boost::system::error_code;
+using Accepted = ClientSocket::Accepted;
+
+namespace {
+
+constexpr std::chrono::milliseconds kAcceptBackoff{100};
+constexpr std::chrono::milliseconds kCatchUpPause{1};
+
+/// Opens a listening socket on host:port. Throws boost::system::system_error.
+asio::ip::tcp::acceptor bind_address(asio::io_context& io, const std::string& address) {
+  const std::size_t colon = address.rfind(':');
+  std::string host = address.substr(0, colon);
+  if (host.starts_with('[')) host = host.substr(1, host.size() - 2);
+  if (host == "*") host = "0.0.0.0";
+  if (host == "localhost") host = "127.0.0.1";
+  const auto endpoints = asio::ip::tcp::resolver(io).resolve(
+      host, address.substr(colon + 1), asio::ip::tcp::resolver::numeric_service);
+  return {io, endpoints.begin()->endpoint()};
+}
+
+}  // namespace
+
+/// Accepts the connections of one address.
+class Acceptor {
+ public:
+  Acceptor(asio::ip::tcp::acceptor socket, std::function<void(Accepted)> serve,
+           const SocketSet* sockets)
+      : socket_(std::move(socket)),
+        backoff_(socket_.get_executor()),
+        serve_(std::move(serve)),
+        sockets_(sockets) {}
+
+  void accept() {
+    if (sockets_ != nullptr && sockets_->is_behind()) return accept_after(kCatchUpPause);
+    socket_.async_accept(peer_, [this](error_code error, asio::ip::tcp::socket client) {
+      // The process is probably out of descriptors, so an immediate retry would spin.
+      if (error) return accept_after(kAcceptBackoff);
+      serve_({std::move(client), peer_});
+      accept();
+    });
+  }
+
+ private:
+  void accept_after(std::chrono::milliseconds pause) {
+    backoff_.expires_after(pause);
+    backoff_.async_wait([this](error_code) { accept(); });
+  }
+
+  asio::ip::tcp::acceptor socket_;
+  asio::ip::tcp::endpoint peer_;
+  asio::steady_timer backoff_;
+  const std::function<void(Accepted)> serve_;
+  const SocketSet* const sockets_;  // may be null
+};
+
+ServerLoop::ServerLoop() {
+  gate->io = &io;
+  thread = std::thread([this] {
+    const auto keep_running = asio::make_work_guard(io);
+    io.run();
+  });
+}
+
+ServerLoop::~ServerLoop() {
+  {
+    const std::lock_guard lock(gate->mutex);
+    gate->io = nullptr;
+  }
+  io.stop();
+  thread.join();
+}
+
+Result<std::string> ServerLoop::accept_on(const std::string& address,
+                                          std::function<void(Accepted)> serve,
+                                          const SocketSet* sockets) {
+  try {
+    asio::ip::tcp::acceptor socket = bind_address(io, address);
+    const std::string bound = (std::ostringstream() << socket.local_endpoint()).str();
+    asio::post(io, [this, acceptor = std::make_shared<Acceptor>(std::move(socket), std::move(serve),
+                                                                sockets)] {
+      acceptors.emplace_back(acceptor)->accept();
+    });
+    return bound;
+  } catch (const boost::system::system_error& error) {
+    return Status(Code::kInvalidConfig,
+                  fmt::format("cannot listen on {}: {}", address, error.code().message()));
+  }
+}
+
+void ServerLoop::open(ClientSocket& socket, Transport transport, ClientCertificate wanted,
+                      const std::function<void(const Status&)>& proxied,
+                      const HandshakeQueue::Done& done) {
+  const auto secure = [=, this, &socket] {
+    if (transport == Transport::kPlain) return done(std::nullopt);
+    handshakes.add(socket, wanted, done);
+  };
+  if (!proxies.contains(socket.address())) return secure();
+  socket.read_proxy_header([=](const Status& header) {
+    proxied(header);
+    header ? secure() : done("");
+  });
+}
+
+Server::Server() = default;
+Server::~Server() = default;
+
+ServerLoop& Server::loop() {
+  if (loop_ == nullptr) loop_ = std::make_unique<ServerLoop>();
+  return *loop_;
+}
+
+Result<std::string> Server::listen(const std::string& address, std::string_view protocol,
+                                   SocketSet& sockets, Transport transport,
+                                   ClientCertificate wanted,
+                                   std::shared_ptr<const WebSocketOptions> websocket) {
+  ServerLoop& running = loop();
+  const auto serve = [=, &running, &sockets](Accepted client) {
+    using Event = SocketEvent::Type;
+    const std::uint64_t id = ++running.last_socket;
+    const auto socket = std::make_shared<ClientSocket>(std::move(client));
+    const auto cancel = [gate = running.gate, weak = std::weak_ptr(socket)] {
+      gate->post([weak] {
+        if (const auto opening = weak.lock()) opening->close();
+      });
+    };
+    sockets.add(id, protocol, socket->address().text(), cancel, websocket);
+    running.open(
+        *socket, transport, wanted,
+        [&sockets, id, socket](const Status& header) {
+          sockets.report(header ? SocketEvent{.type = Event::kProxied,
+                                              .id = id,
+                                              .text = socket->address().text(),
+                                              .client_port = socket->client_port()}
+                                : SocketEvent{Event::kBadProxy, id, header.message()});
+        },
+        [&sockets, &running, id, socket](const std::optional<std::string>& failure) {
+          if (failure) {
+            socket->close();
+            return sockets.report({Event::kClosed, id, *failure});
+          }
+          if (const SSL* const tls = socket->tls()) {
+            sockets.report({Event::kSecured, id, client_name_of(*tls), 0, nullptr,
+                            client_verifier_of(*tls, running.certificate)});
+          }
+          sockets.hand_over(id, socket->release());
+        });
+  };
+  return running.accept_on(address, serve, &sockets);
+}
+
+void Server::set_certificate(Certificate certificate, std::size_t handshake_bytes) {
+  ServerLoop& running = loop();
+  running.certificate->set(std::move(certificate));
+  asio::post(running.io,
+             [&running, handshake_bytes] { running.handshakes.set_memory_limit(handshake_bytes); });
+}
+
+void Server::set_trusted_proxies(TrustedProxies proxies) {
+  ServerLoop& running = loop();
+  asio::post(running.io, [&running, trusted = std::move(proxies)] { running.proxies = trusted; });
+}
+
+}  // namespace segue::tcp

@@ -1,0 +1,524 @@
+#include "common/zmq/zmq_socket.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+#include <fmt/core.h>
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cstdlib>
+#include <cstring>
+#include <utility>
+#include <zmq.hpp>
+
+#include "common/base/check.h"
+#include "common/zmq/name_lookup.h"
+#include "common/zmq/polled_socket.h"
+
+namespace segue {
+
+namespace {
+
+// Buffers below this size are copied into the frame, which is cheaper than a zero-copy send.
+constexpr std::size_t kCopyBelow = 4096;
+
+// These limits keep a slow peer from tying up memory. A zero-copy send of a slice keeps its entire
+// buffer allocated. So once a peer has more than kLagging bytes queued, slices smaller than
+// kCopyOfLaggingBelow are copied.
+constexpr std::uint64_t kLagging = 256 << 10;
+constexpr std::size_t kCopyOfLaggingBelow = 256 << 10;
+
+// Servers limit their output in bytes. A slow link can queue very many small messages within those
+// limits, so this count is only a last resort.
+constexpr int kMaxUnsentMessages = 1'000'000;
+
+// The approximate memory that a queued frame needs in addition to its content.
+constexpr std::size_t kQueuedFrameOverhead = 256;
+
+/// Keeps an outgoing frame's buffer alive until ZeroMQ frees the frame. Until then, the frame
+/// counts toward the peer's queued bytes.
+struct FrameOwner {
+  FrameOwner(std::shared_ptr<const void> kept, std::size_t size, ZmqSocket::ByteCounter where)
+      : owner(std::move(kept)), bytes(size + kQueuedFrameOverhead), counted(std::move(where)) {
+    if (counted != nullptr) *counted += bytes;
+  }
+  ~FrameOwner() {
+    if (counted != nullptr) *counted -= bytes;
+  }
+  FrameOwner(const FrameOwner&) = delete;
+  FrameOwner& operator=(const FrameOwner&) = delete;
+
+  const std::shared_ptr<const void> owner;
+  const std::size_t bytes;
+  const ZmqSocket::ByteCounter counted;
+};
+
+void release_owner(void* /*data*/, void* owner) {
+  delete static_cast<FrameOwner*>(owner);
+}
+
+zmq::message_t shared_frame(const char* data, std::size_t size, std::shared_ptr<const void> owner,
+                            const ZmqSocket::ByteCounter& counted) {
+  // The const_cast is safe, because ZeroMQ does not write into a frame that it sends.
+  return zmq::message_t(const_cast<char*>(data), size, release_owner,
+                        new FrameOwner(std::move(owner), size, counted));
+}
+
+zmq::message_t frame_of(std::string text, const ZmqSocket::ByteCounter& counted) {
+  if (counted == nullptr && text.size() < kCopyBelow)
+    return zmq::message_t(text.data(), text.size());
+  auto kept = std::make_shared<const std::string>(std::move(text));
+  const char* data = kept->data();
+  const std::size_t size = kept->size();
+  return shared_frame(data, size, std::move(kept), counted);
+}
+
+zmq::message_t frame_of(const std::vector<SharedBytes>& chunks,
+                        const ZmqSocket::ByteCounter& counted) {
+  const std::size_t copy_below =
+      counted != nullptr && *counted > kLagging ? kCopyOfLaggingBelow : kCopyBelow;
+  if (chunks.size() == 1 && chunks[0].size() >= copy_below) {
+    return shared_frame(chunks[0].data(), chunks[0].size(), chunks[0].owner(), counted);
+  }
+  std::size_t size = 0;
+  for (const SharedBytes& chunk : chunks) size += chunk.size();
+  if (counted != nullptr) {
+    std::string text;
+    text.reserve(size);
+    for (const SharedBytes& chunk : chunks) text += chunk.view();
+    return frame_of(std::move(text), counted);
+  }
+  zmq::message_t frame(size);
+  char* to = frame.data<char>();
+  for (const SharedBytes& chunk : chunks) {
+    if (chunk.empty()) continue;
+    std::memcpy(to, chunk.data(), chunk.size());
+    to += chunk.size();
+  }
+  return frame;
+}
+
+std::vector<std::string> read_frames(PolledSocket& socket) {
+  std::vector<std::string> frames;
+  zmq::message_t frame;
+  while (socket.receive(frame)) {
+    frames.push_back(frame.to_string());
+    if (!frame.more()) break;
+  }
+  return frames;
+}
+
+ZmqSocket::Origin origin_of(const zmq::message_t& frame) {
+  const char* user_id = zmq_msg_gets(frame.handle(), "User-Id");
+  if (user_id == nullptr) return {};
+  char* space = nullptr;
+  const std::uint64_t number = std::strtoull(user_id, &space, 10);
+  return {zmq_msg_get(frame.handle(), ZMQ_SRCFD), number, *space == ' ' ? space + 1 : ""};
+}
+
+SharedBytes bytes_of(zmq::message_t frame) {
+  auto owner = std::make_shared<zmq::message_t>(std::move(frame));
+  const void* data = owner->data();
+  const std::size_t size = owner->size();
+  return SharedBytes(std::move(owner), data, size);
+}
+
+}  // namespace
+
+struct ZmqContext::Holder {
+  zmq::context_t context;
+};
+
+ZmqContext::ZmqContext() : holder_(std::make_unique<Holder>()) {
+  holder_->context.set(zmq::ctxopt::max_sockets, 16384);
+}
+
+ZmqContext::~ZmqContext() = default;
+
+struct ZmqSocket::Holder {
+  Holder(zmq::context_t& context, Kind of)
+      : socket(context, of == Kind::kDealer ? zmq::socket_type::dealer : zmq::socket_type::router),
+        kind(of) {}
+  ~Holder() {
+    // Stop the monitor first, or ZeroMQ's I/O thread could block forever on sending an event.
+    if (events) zmq_socket_monitor(socket.use().handle(), nullptr, 0);
+  }
+
+  std::vector<PolledSocket*> parts() {
+    return events ? std::vector{&socket, &*events} : std::vector{&socket};
+  }
+
+  PolledSocket socket;
+  Kind kind;
+  std::optional<PolledSocket> events;  // receives monitor events if Options::watch is set
+};
+
+Result<ZmqSocket> ZmqSocket::create(ZmqContext& context, Kind kind, const Options& options) {
+  try {
+    return ZmqSocket(context, kind, options);
+  } catch (const zmq::error_t& error) {
+    return Status(Code::kResourceError, fmt::format("cannot create a socket: {}", error.what()));
+  }
+}
+
+ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
+    : holder_(std::make_unique<Holder>(context.holder_->context, kind)) {
+  zmq::socket_t& socket = holder_->socket.use();
+  socket.set(zmq::sockopt::sndhwm,
+             kind == Kind::kRouter ? kMaxUnsentMessages : options.high_water_mark);
+  socket.set(zmq::sockopt::rcvhwm, options.high_water_mark);
+  socket.set(zmq::sockopt::linger, static_cast<int>(options.linger.count()));
+  socket.set(zmq::sockopt::reconnect_ivl, static_cast<int>(options.reconnect_min.count()));
+  socket.set(zmq::sockopt::reconnect_ivl_max, static_cast<int>(options.reconnect_max.count()));
+  socket.set(zmq::sockopt::backlog, 4096);
+  socket.set(zmq::sockopt::ipv6, true);
+  if (options.max_frame_bytes > 0) socket.set(zmq::sockopt::maxmsgsize, options.max_frame_bytes);
+  if (kind == Kind::kRouter) {
+    socket.set(zmq::sockopt::router_mandatory, true);
+  } else if (!options.curve.secret_key.empty()) {
+    socket.set(zmq::sockopt::curve_serverkey, options.curve.peer_keys.at(0));
+    socket.set(zmq::sockopt::curve_publickey, public_key_of(options.curve.secret_key));
+    socket.set(zmq::sockopt::curve_secretkey, options.curve.secret_key);
+  }
+  // ZeroMQ refuses the versions without authentication if a ZAP domain is set. Without a ZAP
+  // handler in the context, the domain has no other effect.
+  if (options.detect_other_protocols) socket.set(zmq::sockopt::zap_domain, "segue");
+  if (!options.watch) return;
+  static std::atomic<std::uint64_t> monitors{0};
+  const std::string name = fmt::format("inproc://monitor-{}", ++monitors);
+  // CONNECT_RETRIED covers failures that produce no CLOSED event, such as a missing socket file.
+  const int events = ZMQ_EVENT_CONNECT_RETRIED | ZMQ_EVENT_CLOSED | ZMQ_EVENT_DISCONNECTED |
+                     ZMQ_EVENT_CONNECTED | ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_HANDSHAKE_SUCCEEDED |
+                     ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL |
+                     ZMQ_EVENT_HANDSHAKE_FAILED_AUTH;
+  zmq::socket_t& monitor =
+      holder_->events.emplace(context.holder_->context, zmq::socket_type::pair).use();
+  if (zmq_socket_monitor(socket.handle(), name.c_str(), events) != 0) throw zmq::error_t();
+  monitor.set(zmq::sockopt::linger, 0);
+  // Leave the event queue unbounded, because a full queue would block ZeroMQ's I/O thread.
+  monitor.set(zmq::sockopt::rcvhwm, 0);
+  monitor.connect(name);
+}
+
+ZmqSocket::~ZmqSocket() = default;
+ZmqSocket::ZmqSocket(ZmqSocket&&) noexcept = default;
+ZmqSocket& ZmqSocket::operator=(ZmqSocket&&) noexcept = default;
+
+void ZmqSocket::set_server_security(const std::string& zap_domain, const std::string& secret_key) {
+  zmq::socket_t& socket = holder_->socket.use();
+  socket.set(zmq::sockopt::zap_domain, zap_domain);
+  socket.set(zmq::sockopt::curve_server, !secret_key.empty());
+  if (!secret_key.empty()) socket.set(zmq::sockopt::curve_secretkey, secret_key);
+}
+
+Status ZmqSocket::bind(const std::string& endpoint) {
+  const std::string name = name_in_endpoint(endpoint);
+  if (name.empty() || name == "*") return bind_address(endpoint, endpoint);
+  // ZeroMQ cannot bind a host name, so resolve it first.
+  const auto addresses = NameLookup::system_resolver(name);
+  if (!addresses.is_ok()) {
+    return Status(Code::kInvalidConfig,
+                  fmt::format("cannot listen on {}: the name '{}' was not found: {}", endpoint,
+                              name, addresses.status().message()));
+  }
+  Status last;
+  bool bound = false;
+  for (const std::string& address : *addresses) {
+    last = bind_address(endpoint_at(endpoint, address), endpoint);
+    bound = bound || last.is_ok();
+    // Skip addresses that are unavailable on this host, for example when IPv6 is disabled.
+    if (!last.is_ok() && zmq_errno() != EADDRNOTAVAIL && zmq_errno() != EAFNOSUPPORT &&
+        zmq_errno() != ENODEV) {
+      return last;
+    }
+  }
+  if (bound) return Status::ok();
+  return Status(
+      last.code(),
+      fmt::format("{}; '{}' is not an address of this machine: set 'listen' to a local address",
+                  last.message(), name));
+}
+
+Status ZmqSocket::bind_address(const std::string& address, const std::string& endpoint) {
+  try {
+    holder_->socket.use().bind(address);
+    return Status::ok();
+  } catch (const zmq::error_t& error) {
+    return Status(Code::kInvalidConfig,
+                  fmt::format("cannot listen on {}: {}", endpoint, error.what()));
+  }
+}
+
+Status ZmqSocket::connect(const std::string& endpoint) {
+  try {
+    holder_->socket.use().connect(endpoint);
+    return Status::ok();
+  } catch (const zmq::error_t& error) {
+    return Status(Code::kInvalidConfig,
+                  fmt::format("cannot connect to {}: {}", endpoint, error.what()));
+  }
+}
+
+std::string ZmqSocket::bound_endpoint() const {
+  // An IPv6 socket reports IPv4 addresses as tcp://[::ffff:127.0.0.1]:5680. Undo that mapping.
+  std::string endpoint = holder_->socket.use().get(zmq::sockopt::last_endpoint);
+  constexpr std::string_view kMapped = "[::ffff:";
+  const std::size_t at = endpoint.find(kMapped);
+  const std::size_t end = endpoint.find(']');
+  if (at == std::string::npos || end == std::string::npos || end < at) return endpoint;
+  const std::string address = endpoint.substr(at + kMapped.size(), end - at - kMapped.size());
+  if (address.find('.') == std::string::npos) return endpoint;
+  return endpoint.replace(at, end + 1 - at, address);
+}
+
+bool ZmqSocket::send(std::string_view peer, std::string header,
+                     const std::vector<SharedBytes>& bodies, bool with_bodies,
+                     const ByteCounter& unsent) {
+  zmq::socket_t& socket = holder_->socket.use();
+  const bool more = with_bodies || !bodies.empty();
+  try {
+    const auto first = zmq::send_flags::dontwait | zmq::send_flags::sndmore;
+    if (holder_->kind == Kind::kRouter) {
+      // The first frame is the peer's routing id. Sending it fails if the peer is gone or its queue
+      // is full. Once ZeroMQ accepts this frame, it accepts the rest of the message.
+      if (!socket.send(zmq::const_buffer(peer.data(), peer.size()), first)) return false;
+    }
+    if (!socket.send(frame_of(std::move(header), unsent), more ? first : zmq::send_flags::dontwait))
+      return false;
+    if (more && !socket.send(frame_of(bodies, unsent), zmq::send_flags::dontwait)) return false;
+    return true;
+  } catch (const zmq::error_t& error) {
+    // EHOSTUNREACH: the peer has gone. Anything else means the socket itself is unusable.
+    SEGUE_CHECK(error.num() == EHOSTUNREACH || error.num() == EAGAIN || error.num() == EINTR);
+    return false;
+  }
+}
+
+void ZmqSocket::send_frames(const std::vector<std::string>& frames) {
+  for (const std::string& frame : frames) {
+    const int flags = ZMQ_DONTWAIT | (&frame == &frames.back() ? 0 : ZMQ_SNDMORE);
+    while (zmq_send(holder_->socket.use().handle(), frame.data(), frame.size(), flags) < 0) {
+      if (zmq_errno() != EINTR) return;
+    }
+  }
+}
+
+void ZmqSocket::set_linger(std::chrono::milliseconds linger) {
+  holder_->socket.use().set(zmq::sockopt::linger, static_cast<int>(linger.count()));
+}
+
+bool ZmqSocket::receive(WireMessage& message, Origin* origin) {
+  zmq::message_t frame;
+  if (!holder_->socket.receive(frame)) return false;
+  message.peer.clear();
+  message.header = {};
+  message.bodies = {};
+  message.malformed = false;
+  message.disconnected = false;
+  message.frame = nullptr;
+  bool more = frame.more();
+  const auto next_frame = [&] { more = holder_->socket.receive(frame) && frame.more(); };
+  if (holder_->kind == Kind::kRouter) {
+    message.peer.assign(frame.data<char>(), frame.size());
+    if (!more) {
+      message.malformed = true;
+      return true;
+    }
+    next_frame();
+  }
+  if (origin != nullptr) *origin = origin_of(frame);
+  message.header = bytes_of(std::exchange(frame, {}));
+  if (!more) return true;
+  next_frame();
+  message.bodies = bytes_of(std::exchange(frame, {}));
+  message.malformed = more;
+  while (more) next_frame();
+  return true;
+}
+
+std::vector<std::string> ZmqSocket::receive_frames() {
+  return read_frames(holder_->socket);
+}
+
+std::optional<ZmqSocket::Event> ZmqSocket::next_event() {
+  const std::vector<std::string> frames = read_frames(*holder_->events);
+  if (frames.empty()) return std::nullopt;
+  // The next receive() must find the messages that arrived before this event.
+  holder_->socket.use();
+  std::uint16_t type = 0;
+  std::int32_t value = 0;
+  SEGUE_CHECK(frames[0].size() == sizeof type + sizeof value);
+  std::memcpy(&type, frames[0].data(), sizeof type);
+  std::memcpy(&value, frames[0].data() + sizeof type, sizeof value);
+  switch (type) {
+    case ZMQ_EVENT_CONNECTED:
+    case ZMQ_EVENT_ACCEPTED:
+      return Event{Event::Type::kConnected, value};
+    case ZMQ_EVENT_DISCONNECTED:
+      return Event{Event::Type::kDisconnected, value};
+    case ZMQ_EVENT_CONNECT_RETRIED:
+    case ZMQ_EVENT_CLOSED:
+      return Event{Event::Type::kConnectFailed, -1};
+    case ZMQ_EVENT_HANDSHAKE_SUCCEEDED:
+      return Event{Event::Type::kHandshakeSucceeded, -1};
+    default:
+      return Event{Event::Type::kHandshakeFailed, -1};
+  }
+}
+
+std::shared_ptr<Wakeup> Wakeup::create() {
+  const int descriptor = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+  return std::shared_ptr<Wakeup>(descriptor < 0 ? nullptr : new Wakeup(descriptor));
+}
+
+Wakeup::Wakeup() : fd_(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {
+  SEGUE_CHECK(fd_ >= 0);
+}
+
+Wakeup::~Wakeup() {
+  close(fd_);
+}
+
+void Wakeup::signal() {
+  const std::uint64_t one = 1;
+  // EAGAIN means that a signal is already pending.
+  [[maybe_unused]] const ssize_t written = write(fd_, &one, sizeof one);
+}
+
+void Wakeup::clear() {
+  std::uint64_t count = 0;
+  [[maybe_unused]] const ssize_t read_bytes = read(fd_, &count, sizeof count);
+}
+
+struct Poller::Holder {
+  static constexpr std::size_t kMaxReady = 256;
+
+  const int epoll = epoll_create1(EPOLL_CLOEXEC);
+  std::vector<PolledSocket*> sockets;
+  std::vector<Ready> ready;
+  Duration max_timeout = Duration::max();  // applies to the next wait
+  bool sockets_are_idle = false;
+};
+
+Poller::Poller() : holder_(std::make_unique<Holder>()) {
+  SEGUE_CHECK(holder_->epoll >= 0);
+}
+
+Poller::~Poller() {
+  close(holder_->epoll);
+}
+
+void Poller::add(ZmqSocket& socket) {
+  for (PolledSocket* part : socket.holder_->parts()) {
+    holder_->sockets.push_back(part);
+    add_fd(part->descriptor());
+  }
+}
+
+void Poller::remove(ZmqSocket& socket) {
+  for (PolledSocket* part : socket.holder_->parts()) {
+    std::erase(holder_->sockets, part);
+    remove_fd(part->descriptor());
+  }
+}
+
+void Poller::add_fd(int fd) {
+  SEGUE_CHECK(change_events(fd, 0, EPOLLIN));
+}
+
+void Poller::remove_fd(int fd) {
+  change_events(fd, EPOLLIN, 0);
+}
+
+bool Poller::change_events(int fd, std::uint32_t from, std::uint32_t to) {
+  if (from == to) return true;
+  epoll_event event{to, {.fd = fd}};
+  // A descriptor without events is removed, because epoll would keep reporting its errors.
+  const int operation = to == 0 ? EPOLL_CTL_DEL : from == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD;
+  return epoll_ctl(holder_->epoll, operation, fd, &event) == 0;
+}
+
+void Poller::wake_within(Duration timeout) {
+  holder_->max_timeout = std::min(holder_->max_timeout, timeout);
+}
+
+int Poller::fd() const {
+  return holder_->epoll;
+}
+
+Duration Poller::prepare_wait(Duration timeout) {
+  timeout = std::min(timeout, std::exchange(holder_->max_timeout, Duration::max()));
+  const bool may_block = timeout > Duration::zero() &&
+                         std::ranges::all_of(holder_->sockets, &PolledSocket::prepare_poll);
+  return may_block ? std::min<Duration>(timeout, std::chrono::hours(24)) : Duration::zero();
+}
+
+void Poller::wait(Duration timeout) {
+  const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(prepare_wait(timeout)).count();
+  std::array<epoll_event, Holder::kMaxReady> events;
+  const int count = epoll_wait(holder_->epoll, events.data(), static_cast<int>(events.size()),
+                               static_cast<int>(wait_ms));
+  holder_->ready.clear();
+  holder_->sockets_are_idle = count >= 0;
+  if (count < 0) {
+    SEGUE_CHECK(errno == EINTR);
+    return;
+  }
+  for (const epoll_event& event : std::span(events).first(static_cast<std::size_t>(count))) {
+    holder_->ready.push_back({event.data.fd, event.events});
+  }
+  const auto now = PolledSocket::Clock::now();
+  for (PolledSocket* socket : holder_->sockets) {
+    holder_->sockets_are_idle &= socket->on_polled(may_be_ready(socket->descriptor()), now);
+  }
+}
+
+bool Poller::sockets_are_idle() const {
+  return holder_->sockets_are_idle;
+}
+
+std::span<const Poller::Ready> Poller::ready() const {
+  return holder_->ready;
+}
+
+bool Poller::may_be_ready(int fd) const {
+  for (const Ready& ready : holder_->ready) {
+    if (ready.fd == fd) return true;
+  }
+  return holder_->ready.size() == Holder::kMaxReady;
+}
+
+ShutdownSignals::ShutdownSignals() {
+  // If stdin, stdout or stderr is closed, open /dev/null in its place, so that a data file cannot
+  // get that descriptor number. Writes to the replacement stdout fail, so that lost output is
+  // noticed. Writes to the replacement stderr are discarded.
+  int null = open("/dev/null", O_RDONLY);
+  while (null >= 0 && null < STDERR_FILENO) null = dup(null);
+  if (null >= 0) close(null);
+  if (null == STDERR_FILENO) static_cast<void>(open("/dev/null", O_WRONLY));
+  ::signal(SIGPIPE, SIG_IGN);
+  sigset_t signals;
+  sigemptyset(&signals);
+  sigaddset(&signals, SIGTERM);
+  sigaddset(&signals, SIGINT);
+  SEGUE_CHECK(pthread_sigmask(SIG_BLOCK, &signals, nullptr) == 0);
+  fd_ = signalfd(-1, &signals, SFD_NONBLOCK | SFD_CLOEXEC);
+  SEGUE_CHECK(fd_ >= 0);
+}
+
+ShutdownSignals::~ShutdownSignals() {
+  close(fd_);
+}
+
+int ShutdownSignals::take() {
+  signalfd_siginfo info{};
+  if (read(fd_, &info, sizeof info) != static_cast<ssize_t>(sizeof info)) return 0;
+  return static_cast<int>(info.ssi_signo);
+}
+
+}  // namespace segue
