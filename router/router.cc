@@ -30,6 +30,7 @@
 #include "router/nodes/partition_requests.h"
 #include "router/nodes/shard_leaders.h"
 #include "router/nodes/shard_routes.h"
+#include "router/protocols/zmq/client_server.h"
 #include "router/publish/publish_path.h"
 #include "router/requests/cluster_report.h"
 #include "router/requests/list_requests.h"
@@ -39,7 +40,6 @@
 #include "router/requests/topology_requests.h"
 #include "router/router_snapshot.h"
 #include "router/session/session_table.h"
-#include "router/zmq/client_server.h"
 
 namespace segue::router {
 

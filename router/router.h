@@ -14,9 +14,9 @@
 #include "common/process/logging.h"
 #include "common/zmq/zmq_socket.h"
 #include "router/base/background.h"
-#include "router/core/wire_server.h"
 #include "router/nodes/node_channel.h"
-#include "router/zmq/client_output.h"
+#include "router/protocols/zmq/client_output.h"
+#include "router/wire/wire_server.h"
 #include "segue/v1/client.pb.h"
 #include "segue/v1/peer.pb.h"
 

@@ -9,13 +9,13 @@
 #include "common/config/config_security.h"
 #include "common/config/config_values.h"
 #include "common/process/descriptor_limit.h"
-#include "router/amqp/protocol.h"
-#include "router/amqp10/protocol.h"
 #include "router/base/errors.h"
 #include "router/base/memory_shares.h"
 #include "router/catalog/catalog_view.h"
-#include "router/mqtt/protocol.h"
-#include "router/stomp/protocol.h"
+#include "router/protocols/amqp/protocol.h"
+#include "router/protocols/amqp10/protocol.h"
+#include "router/protocols/mqtt/protocol.h"
+#include "router/protocols/stomp/protocol.h"
 
 namespace segue::router {
 

@@ -17,8 +17,8 @@
 #include "router/api/management_server.h"
 #include "router/base/worker_pool.h"
 #include "router/node_links.h"
+#include "router/protocols/zmq/client_output.h"
 #include "router/router.h"
-#include "router/zmq/client_output.h"
 
 namespace segue::router {
 

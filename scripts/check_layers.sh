@@ -3,7 +3,7 @@
 #
 # A top-level folder may include the folders listed in `dependencies`. Its CMakeLists.txt lists its own subfolders as
 # `layers`, and each of them may include itself and the ones before it. The files directly in the top-level folder
-# form the highest layer.
+# form the highest layer. A layer "parent/*" stands for all subfolders of parent, which must not include each other.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -29,17 +29,24 @@ for top in "${!dependencies[@]}"; do
         if (path ~ /^include\//) return "include"
         return sub(/\/[^\/]*$/, "", path) ? path : "."
       }
+      function rank_of(layer, parent) {
+        parent = layer
+        sub(/[^\/]*$/, "*", parent)
+        return (parent in rank) ? rank[parent] : (layer in rank) ? rank[layer] : 0
+      }
       function report(problem) { printf "%s:%d: %s\n", $1, $2, problem; failed = 1 }
       BEGIN { for (i = split(layers, names, " "); i > 0; i--) rank[names[i]] = i }
       {
         split($4, header, "/")
-        if (!rank[layer_of($1)]) {
+        if (!rank_of(layer_of($1))) {
           report("add this subfolder to the layers in " top "/CMakeLists.txt")
         } else if (header[1] != top) {
           if (!index(allowed, " " header[1] " ") && !index(allowed, " " header[1] "/" header[2] " "))
             report(top "/ must not include " $4)
-        } else if (rank[layer_of($4)] > rank[layer_of($1)]) {
+        } else if (rank_of(layer_of($4)) > rank_of(layer_of($1))) {
           report($4 " is in a higher layer")
+        } else if (rank_of(layer_of($4)) == rank_of(layer_of($1)) && layer_of($4) != layer_of($1)) {
+          report($4 " is in a sibling folder; move what both need to a lower layer")
         }
       }
       END { exit failed }' >&2 || failed=1

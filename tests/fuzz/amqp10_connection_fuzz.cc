@@ -2,7 +2,7 @@
 //
 // See run_connection() for the input. A step's bytes are the body of a frame. The low two bits of
 // its control are the channel, and the next one is the frame type.
-#include "router/amqp10/protocol.h"
+#include "router/protocols/amqp10/protocol.h"
 #include "tests/fuzz/fuzzed_connection.h"
 
 namespace {

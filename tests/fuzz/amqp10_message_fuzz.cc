@@ -3,9 +3,9 @@
 //
 // The input is a message, a sequence of values, a serialized MessageHeader, and the
 // amqp10_encoding that a native client has forged.
-#include "router/amqp10/messages.h"
-#include "router/amqp10/section_reader.h"
-#include "router/core/session_link.h"
+#include "router/protocols/amqp10/messages.h"
+#include "router/protocols/amqp10/section_reader.h"
+#include "router/wire/session_link.h"
 #include "tests/fuzz/fuzzed_router.h"
 
 namespace {
@@ -69,7 +69,7 @@ void check_values(std::string_view data) {
   }
 }
 
-void check_message(std::string_view message, const amqp10::Address* target) {
+void check_message(std::string_view message, const rabbitmq::Address* target) {
   Publisher& publisher = shared_publisher();
   publisher.converter.forget();
   const auto stored = publisher.converter.convert(*publisher.link.session(), target, message);
@@ -103,13 +103,13 @@ void check_header(const v1::MessageHeader& header, std::string_view body) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t size) {
   const std::string data(reinterpret_cast<const char*>(bytes), size);
   check_values(data);
-  const amqp10::Address queue{"", "a"};
+  const rabbitmq::Address queue{"", "a"};
   check_message(data, &queue);
   check_message(data, nullptr);
   v1::MessageHeader header;
   if (header.ParseFromString(data)) check_header(header, "body");
   header.Clear();
-  header.mutable_properties()->set_type(std::string(amqp10::kEncodedBodyType));
+  header.mutable_properties()->set_type(std::string(rabbitmq::kEncodedBodyType));
   check_header(header, data);
   header.mutable_properties()->set_amqp10_encoding(data);
   check_header(header, data);

@@ -3,9 +3,9 @@
 //
 // The input is a sequence of frames: u8 control, u8 channel, u8 payload size, payload. The low bits
 // of `control` are the frame type. Its high bit lets the node reply and time pass afterwards.
-#include "router/amqp/frames.h"
-#include "router/amqp/protocol.h"
-#include "router/amqp/wire.h"
+#include "router/protocols/amqp/frames.h"
+#include "router/protocols/amqp/protocol.h"
+#include "router/rabbitmq/strings.h"
 #include "tests/fuzz/fuzzed_router.h"
 
 namespace {
@@ -50,7 +50,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
     const std::uint64_t control = input.number(1);
     std::string frame(1, static_cast<char>(control & 15));
     segue::router::append_number(frame, input.number(1), 2);
-    amqp::append_long_string(frame, input.short_string());
+    rabbitmq::append_long_string(frame, input.short_string());
     send({SocketEvent::Type::kData, 1, frame + '\xCE'});
     if ((control & 128) == 0) continue;
     fuzzed.router.end_iteration();

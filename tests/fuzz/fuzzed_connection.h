@@ -6,8 +6,8 @@
 #include <string_view>
 #include <utility>
 
-#include "router/core/big_endian.h"
-#include "router/core/buffered_socket.h"
+#include "router/wire/big_endian.h"
+#include "router/wire/buffered_socket.h"
 #include "tests/fuzz/fuzzed_router.h"
 
 namespace segue::fuzz {

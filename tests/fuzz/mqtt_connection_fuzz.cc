@@ -4,8 +4,8 @@
 // The input is a sequence of steps: u8 control, u8 size, bytes. Unless `control` has kRaw, the
 // bytes are a packet without its Remaining Length. The client "c" has a kept session.
 #include "common/names/mqtt_names.h"
-#include "router/core/big_endian.h"
-#include "router/mqtt/protocol.h"
+#include "router/protocols/mqtt/protocol.h"
+#include "router/wire/big_endian.h"
 #include "tests/fuzz/fuzzed_router.h"
 
 namespace {

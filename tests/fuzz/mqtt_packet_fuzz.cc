@@ -6,9 +6,9 @@
 #include <tuple>
 
 #include "common/base/check.h"
-#include "router/mqtt/messages.h"
-#include "router/mqtt/packet_writer.h"
-#include "router/mqtt/topics.h"
+#include "router/protocols/mqtt/messages.h"
+#include "router/protocols/mqtt/packet_writer.h"
+#include "router/protocols/mqtt/topics.h"
 
 namespace {
 

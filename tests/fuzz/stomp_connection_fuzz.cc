@@ -4,7 +4,7 @@
 // See run_connection() for the input. A step's bytes are a frame without its last NUL byte. Its
 // first `$` stands for the session's name, which an acknowledgement needs.
 #include "common/text/parse_integer.h"
-#include "router/stomp/protocol.h"
+#include "router/protocols/stomp/protocol.h"
 #include "tests/fuzz/fuzzed_connection.h"
 
 namespace {

@@ -3,8 +3,8 @@
 //
 // The input is a sequence of frames in each version, and also serialized Properties.
 #include "common/base/check.h"
-#include "router/stomp/destinations.h"
-#include "router/stomp/messages.h"
+#include "router/protocols/stomp/destinations.h"
+#include "router/protocols/stomp/messages.h"
 
 namespace {
 

@@ -1,4 +1,4 @@
-"""Applications match on RabbitMQ's error texts. This file pins every text of router/amqp/errors.cc in full."""
+"""Applications match on RabbitMQ's error texts. This file pins every text of router/rabbitmq/wording.cc in full."""
 
 import pytest
 from pika import spec

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "router/mqtt/protocol.h"
+#include "router/protocols/mqtt/protocol.h"
 
 namespace segue::simulation {
 

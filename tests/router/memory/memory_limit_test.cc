@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "router/core/session_link.h"
+#include "router/wire/session_link.h"
 #include "tests/router/router_fixture.h"
 
 namespace segue::router {

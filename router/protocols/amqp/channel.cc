@@ -1,0 +1,205 @@
+#include "router/protocols/amqp/channel.h"
+
+#include <fmt/core.h>
+
+#include "router/protocols/amqp/errors.h"
+#include "router/rabbitmq/strings.h"
+
+namespace segue::router::amqp {
+
+namespace {
+
+const char* describe_frame(Frame::Type type) {
+  return type == Frame::Type::kMethod   ? "a method"
+         : type == Frame::Type::kHeader ? "a content header"
+         : type == Frame::Type::kBody   ? "a content body"
+                                        : "a heartbeat";
+}
+
+}  // namespace
+
+// ---- assembling commands
+
+void Channel::on_frame(const Frame& frame) {
+  if (frame.type != expects_) {
+    return context_.fail(
+        Status(kUnexpectedFrame,
+               fmt::format("expected {} on channel {}, but got {}", describe_frame(expects_),
+                           number_, describe_frame(frame.type))));
+  }
+  if (frame.type == Frame::Type::kMethod) return on_method(frame.payload);
+  frame.type == Frame::Type::kHeader ? on_header(frame.payload) : on_body(frame.payload);
+}
+
+void Channel::on_method(std::string_view payload) {
+  if (MethodId(Reader(payload).number(4)) != MethodId::kBasicPublish) return submit(payload, {});
+  incoming_.method = payload;
+  expects_ = Frame::Type::kHeader;
+}
+
+void Channel::on_header(std::string_view payload) {
+  Reader reader(payload);
+  const std::uint64_t class_id = reader.number(2);
+  reader.number(2);
+  missing_bytes_ = incoming_.body_size = reader.number(8);
+  if (!reader.ok())
+    return context_.fail(Status(Code::kFrameError, "a content header is too short"));
+  if (class_id != kBasicClass) {
+    return context_.fail(
+        Status(kUnexpectedFrame,
+               fmt::format("expected a content header of class {}, but got class {}", kBasicClass,
+                           class_id)),
+        MethodId::kBasicPublish);
+  }
+  incoming_.properties = reader.rest();
+  keeps_body_ = missing_bytes_ <= context_.services.config.limits.max_message_bytes;
+  expects_ = missing_bytes_ == 0 ? Frame::Type::kMethod : Frame::Type::kBody;
+  if (missing_bytes_ == 0 || !keeps_body_) {
+    submit(incoming_.method, {incoming_.properties, {}, incoming_.body_size});
+  }
+}
+
+void Channel::on_body(std::string_view payload) {
+  if (payload.size() > missing_bytes_) {
+    return context_.fail(Status(Code::kFrameError, "a body is longer than its content header says"),
+                         MethodId::kBasicPublish);
+  }
+  missing_bytes_ -= payload.size();
+  if (missing_bytes_ == 0) expects_ = Frame::Type::kMethod;
+  if (!keeps_body_) return;
+  if (payload.size() != incoming_.body_size) payload = incoming_.body += payload;
+  if (missing_bytes_ > 0) return;
+  submit(incoming_.method, {incoming_.properties, payload, incoming_.body_size});
+  if (!incoming_.body.empty()) std::string().swap(incoming_.body);
+}
+
+// ---- running commands
+
+void Channel::submit(std::string_view payload, const Content& content) {
+  const Result<Method> method = Method::parse(payload);
+  if (!method) return context_.fail(method.status());
+  // The frequent methods never wait, so they need no copy.
+  const bool frequent =
+      method->id() == MethodId::kBasicPublish || method->id() == MethodId::kBasicAck;
+  if (frequent && commands_.empty() && !failure_ && execute(*method, content)) return;
+  const Command& queued =
+      commands_.emplace_back(Command{std::string(payload), std::string(content.properties),
+                                     std::string(content.body), content.body_size});
+  context_.queued_bytes += queued.memory_bytes();
+  if (commands_.size() == 1) run();
+}
+
+void Channel::run() {
+  if (open_) open_->publisher().flush_confirms();
+  // A consumer that is being started must be registered even after a failure, to be cancelled.
+  const auto may_run = [&] { return !context_.failure || (open_ && open_->is_mid_request()); };
+  while (may_run() && continue_closing() && !commands_.empty()) {
+    if (context_.must_yield()) {
+      context_.runnable.insert(number_);
+      break;
+    }
+    const Command& command = commands_.front();
+    if (!execute(Method::parse(command.method).value(),
+                 {command.properties, command.body, command.body_size})) {
+      break;
+    }
+    context_.queued_bytes -= command.memory_bytes();
+    commands_.pop_front();
+  }
+  if (!open_) return;
+  // A request that has just failed for now no longer delays the channel's error.
+  if (failure_ && !context_.failure && !open_->is_mid_request() &&
+      !open_->has_unanswered_publishes())
+    context_.runnable.insert(number_);
+}
+
+bool Channel::execute(const Method& method, const Content& content) {
+  if (class_of(method.id()) == kConnectionClass) {
+    fail(Status(Code::kChannelError, fmt::format("{} is valid only on channel 0", method.name())),
+         method.id());
+    return true;
+  }
+  if (state_ != State::kOpen) return execute_unopened(method);
+  if (method.id() == MethodId::kChannelOpen) {
+    fail(Status(Code::kChannelError, "second 'channel.open' seen"), method.id());
+    return true;
+  }
+  if (method.id() == MethodId::kChannelClose) {
+    if (!open_->tear_down()) return false;
+    open_.reset();
+    state_ = State::kClosed;
+    context_.output.method(number_, MethodId::kChannelCloseOk);
+    return true;
+  }
+  const Result<bool> done = open_->execute(method, content);
+  if (!done) fail(done.status(), method.id());
+  return !done || *done;
+}
+
+bool Channel::execute_unopened(const Method& method) {
+  if (method.id() == MethodId::kChannelCloseOk) {
+    // This also arrives on a closed channel if both sides have closed it at the same time.
+    state_ = State::kClosed;
+  } else if (state_ == State::kClosing) {
+    if (method.id() != MethodId::kChannelClose) return true;
+    context_.output.method(number_, MethodId::kChannelCloseOk);
+    state_ = State::kClosed;
+  } else if (method.id() == MethodId::kChannelOpen) {
+    if (const Status opened = start(); !opened) fail(opened, method.id());
+  } else {
+    fail(Status(Code::kChannelError, "expected 'channel.open'"), method.id());
+  }
+  return true;
+}
+
+Status Channel::start() {
+  const Session* const session = context_.link.session();
+  // Without a session, the connection is about to close.
+  Result<std::shared_ptr<const void>> token = std::shared_ptr<const void>();
+  if (session != nullptr) token = context_.services.core.open_channel(*session);
+  if (!token) return token.status();
+  open_ = std::make_unique<OpenChannel>(context_, number_, *token);
+  state_ = State::kOpen;
+  context_.output.method(number_, MethodId::kChannelOpenOk, {""});
+  return {};
+}
+
+// ---- closing
+
+void Channel::fail(const Status& error, MethodId cause) {
+  if (!is_channel_error(error.code())) return context_.fail(error, cause);
+  if (state_ == State::kOpen && !failure_) failure_ = Failure{error, cause};
+  context_.runnable.insert(number_);
+}
+
+void Channel::stop_consuming(bool input_ended) {
+  if (!open_) return;
+  const bool commands_ended = context_.failure || (input_ended && commands_.empty());
+  commands_ended ? open_->tear_down() : open_->consumers().cancel_all();
+}
+
+bool Channel::continue_closing() {
+  if (failure_) {
+    if (open_->is_mid_request()) return true;
+    // The client learns the outcome of its earlier publishes first.
+    if (open_->has_unanswered_publishes()) return false;
+    open_->publisher().flush_confirms();
+    context_.output.close(number_, failure_->error, failure_->cause);
+    context_.services.log.info("amqp_channel_closed", {{"session", context_.link.id()},
+                                                       {"channel", number_},
+                                                       {"reason", reply_text(failure_->error)}});
+    failure_.reset();
+    state_ = State::kClosing;
+    open_->consumers().mute();
+  }
+  if (state_ != State::kClosing || !open_) return true;
+  if (!open_->tear_down()) return false;
+  open_.reset();
+  return true;
+}
+
+std::uint64_t Channel::memory_bytes() const {
+  return sizeof *this + incoming_.memory_bytes() + (open_ ? open_->memory_bytes() : 0);
+}
+
+}  // namespace segue::router::amqp

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "router/protocols/amqp/channel.h"
+
+namespace segue::router::amqp {
+
+/// The channels of one connection. Passes each frame and each session event to its channel. Not
+/// thread-safe.
+class ChannelTable {
+ public:
+  explicit ChannelTable(Context& context) : context_(context) {}
+
+  /// Requires a channel number other than 0.
+  void on_frame(const Frame& frame);
+  /// Ignores events that concern the whole connection.
+  void on_event(SessionLink::Event& event);
+  /// Runs the runnable channels. Returns false if there were none.
+  bool run();
+  /// Calls Channel::stop_consuming() on every channel.
+  void stop_consuming(bool input_ended);
+  /// Destroys all channels. Requires that the session has been dropped.
+  void clear();
+
+  /// Returns true if no command and no publish is outstanding.
+  bool idle() const;
+  std::size_t size() const { return channels_.size(); }
+  std::uint64_t memory_bytes() const;
+  /// Adds the open channels to the channel_details of `session`.
+  void describe(v1::SessionDescription& session) const;
+
+ private:
+  /// Returns null if the consumer has ended.
+  Consumers* consumers_of(std::uint64_t consumer);
+  /// Closes the channel of a delivery that was not acknowledged in time.
+  void on_timed_out(const v1::ConsumerCancelled& notice);
+
+  Context& context_;
+  std::map<ChannelNumber, Channel> channels_;
+};
+
+}  // namespace segue::router::amqp

@@ -1,0 +1,61 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "router/protocols/amqp/frames.h"
+#include "router/protocols/amqp/message_headers.h"
+#include "router/rabbitmq/client_info.h"
+#include "router/wire/wire_context.h"
+
+namespace segue::router::amqp {
+
+class Consumers;
+
+/// The objects that all connections of a router share.
+struct Services : WireServices {
+  explicit Services(const WireServices& router) : WireServices(router) {}
+
+  PublishConverter publishes{core};
+  DeliveryConverter deliveries{catalog, log};
+  /// The channels that can take direct replies without a node, by their reply address.
+  std::map<std::string, Consumers*, std::less<>> requesters = {};
+};
+
+/// An error and the method that caused it.
+struct Failure {
+  Status error;
+  MethodId cause = MethodId::kNone;
+  /// True if the socket is closed without connection.close.
+  bool silent = false;
+};
+
+/// The state that a connection shares with its channels.
+struct Context : WireContext {
+  Context(Services& shared, const tcp::SocketEvent& opened, SessionLink::Owner& owner)
+      : WireContext(shared, opened, output, owner), services(shared) {}
+
+  /// Makes the connection close with `error`, unless it has already failed.
+  void fail(Status error, MethodId cause = MethodId::kNone) {
+    if (!failure) failure = Failure{std::move(error), cause};
+  }
+
+  Services& services;
+  rabbitmq::ClientInfo client;
+  FrameWriter output;
+  std::optional<Failure> failure;
+  /// False once the connection has begun to close.
+  bool delivering = true;
+  std::map<std::uint64_t, ChannelNumber> consumer_channels;  // by consumer number
+  std::set<std::uint64_t> auto_delete_consumers;             // the consumers of auto-delete queues
+  /// The channels to run in this loop iteration, and those to run at the next tick.
+  std::set<ChannelNumber> runnable;
+  std::set<ChannelNumber> sleeping;
+  /// The size of the methods that wait for an earlier method of their channel.
+  std::uint64_t queued_bytes = 0;
+};
+
+}  // namespace segue::router::amqp

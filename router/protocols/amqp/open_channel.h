@@ -1,0 +1,89 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string_view>
+
+#include "router/protocols/amqp/consumers.h"
+#include "router/protocols/amqp/context.h"
+#include "router/protocols/amqp/publisher.h"
+#include "router/protocols/amqp/topology.h"
+#include "router/wire/delivery_tags.h"
+
+namespace segue::router::amqp {
+
+/// The content of a basic.publish.
+struct Content {
+  std::string_view properties = {};
+  std::string_view body = {};
+  /// The announced size. It exceeds that of `body` if the body was too large to keep.
+  std::uint64_t body_size = 0;
+};
+
+/// Carries out the methods of a channel, from channel.open until it has closed. Not thread-safe.
+///
+/// A method that must wait makes execute() return false. The channel becomes runnable when it is
+/// worth another try, and the same method must then be executed again before any other.
+class OpenChannel {
+ public:
+  /// `token` is from SessionCore::open_channel().
+  OpenChannel(Context& context, ChannelNumber number, std::shared_ptr<const void> token)
+      : context_(context), number_(number), token_(std::move(token)) {}
+  OpenChannel(const OpenChannel&) = delete;
+  OpenChannel& operator=(const OpenChannel&) = delete;
+
+  /// Returns true if the method is complete, or the error that closes the channel or connection.
+  Result<bool> execute(const Method& method, const Content& content);
+  /// Returns true while the current method has a request whose reply it has not handled. The
+  /// channel must not start to close then.
+  bool is_mid_request() const { return awaits_reply_ || reply_.has_value(); }
+  /// Cancels the consumers and requeues their deliveries. Returns true once nothing refers to this
+  /// object any more. Otherwise it must be called again, as execute() is.
+  bool tear_down();
+
+  Publisher& publisher() { return publisher_; }
+  Consumers& consumers() { return consumers_; }
+  const DeliveryTags& tags() const { return tags_; }
+  bool has_unanswered_publishes() const { return !publisher_.idle(); }
+  std::uint64_t memory_bytes() const;
+  v1::ChannelDescription describe() const;
+
+ private:
+  struct Answer {
+    v1::Reply reply;
+    SharedBytes body;
+  };
+
+  template <typename MakeRequest, typename Finish>
+  Result<bool> call(const MakeRequest& make_request, const Finish& finish);
+  bool answer(const Method& method, MethodId id, std::initializer_list<Argument> arguments = {});
+
+  Result<bool> change_topology(const Method& method);
+  Result<bool> publish(const Method& method, const Content& content);
+  Result<bool> select(const Method& method, Publisher::Mode mode, MethodId answer_id);
+  Result<bool> qos(const Method& method);
+  Result<bool> consume(const Method& method);
+  Result<bool> get(const Method& method);
+  Result<bool> settle(const Method& method, bool multiple, v1::Outcome outcome);
+  Result<bool> recover(const Method& method);
+  Result<bool> commit(const Method& method);
+  Status check_transactional() const;
+  void settle_marked();
+  void requeue_unmarked(bool closing);
+
+  Context& context_;
+  const ChannelNumber number_;
+  const std::shared_ptr<const void> token_;
+  Publisher publisher_{context_, number_};
+  DeliveryTags tags_;
+  Consumers consumers_{context_, number_, tags_};
+  Topology topology_{context_, number_};
+
+  // The progress of the current method.
+  bool awaits_reply_ = false;
+  std::optional<Answer> reply_;
+  std::optional<TimePoint> first_failure_;
+  TimePoint retry_at_{};
+};
+
+}  // namespace segue::router::amqp

@@ -1,0 +1,94 @@
+#include "router/protocols/amqp10/channel.h"
+
+#include <algorithm>
+
+#include "router/protocols/amqp10/errors.h"
+
+namespace segue::router::amqp10 {
+
+namespace {
+
+// Each grant of link credit renews the window, long before the client can have used it up.
+constexpr std::uint32_t kWindow = 1 << 30;
+// The most bytes of a transfer frame without its payload.
+constexpr std::size_t kTransferOverhead = 32;
+
+}  // namespace
+
+Channel::Channel(Context& context, std::uint16_t number, std::uint32_t next_incoming_id,
+                 std::uint32_t client_window)
+    : context_(context),
+      number_(number),
+      next_incoming_id_(next_incoming_id),
+      client_window_(client_window) {
+  context_.output.frame(number_, Descriptor::kBegin, [&](Encoder& fields) {
+    fields.ushort(number_).uint(next_outgoing_id_).uint(kWindow).uint(kWindow).uint(kMaxHandle);
+  });
+}
+
+void Channel::on_flow(std::uint32_t client_next_incoming_id, std::uint32_t client_window) {
+  const std::uint32_t in_transit = next_outgoing_id_ - client_next_incoming_id;
+  client_window_ = client_window - std::min(client_window, in_transit);
+  if (rest_.empty()) return;
+  Payload payload{std::string_view(rest_).substr(rest_written_)};
+  rest_written_ = rest_.size() - write_frames(rest_handle_, 0, false, payload);
+  if (rest_written_ < rest_.size()) return;
+  std::string().swap(rest_);  // an assignment would keep the memory
+  context_.runnable.push(static_cast<LinkId>(number_ << 8 | rest_handle_));
+}
+
+void Channel::write_flow(const std::optional<LinkState>& link) {
+  context_.output.frame(number_, Descriptor::kFlow, [&](Encoder& fields) {
+    fields.uint(next_incoming_id_).uint(kWindow).uint(next_outgoing_id_).uint(kWindow);
+    if (!link) return;
+    fields.uint(link->handle).uint(link->delivery_count).uint(link->credit);
+    fields.null().boolean(link->drain);
+  });
+}
+
+void Channel::write_outcome(std::uint32_t first, std::uint32_t last, Descriptor outcome,
+                            const Status& error, std::string_view queue) {
+  context_.output.frame(number_, Descriptor::kDisposition, [&](Encoder& fields) {
+    fields.boolean(/*role: receiver*/ true).uint(first).uint(last).boolean(/*settled*/ true);
+    fields.described(outcome).list([&] {
+      if (!error.is_ok()) append_error(fields, error, queue);
+    });
+  });
+}
+
+void Channel::write_message(std::uint32_t handle, std::uint64_t tag, bool settled,
+                            Payload payload) {
+  SEGUE_CHECK(is_open() && rest_.empty());
+  if (write_frames(handle, tag, settled, payload) == 0) return;
+  for (const std::string_view part : payload) rest_ += part;
+  rest_written_ = 0;
+  rest_handle_ = handle;
+}
+
+std::size_t Channel::write_frames(std::uint32_t handle, std::uint64_t tag, bool settled,
+                                  Payload& payload) {
+  std::size_t left = payload[0].size() + payload[1].size() + payload[2].size();
+  for (; left > 0 && client_window_ > 0; --client_window_, ++next_outgoing_id_, tag = 0) {
+    std::size_t room = context_.max_frame_bytes - kTransferOverhead;
+    left -= std::min(left, room);
+    const auto take = [&room](std::string_view& part) {
+      const std::string_view taken = part.substr(0, room);
+      part.remove_prefix(taken.size());
+      room -= taken.size();
+      return taken;
+    };
+    const auto write_fields = [&](Encoder& fields) {
+      fields.uint(handle);
+      if (tag == 0) return void(fields.null().null().null().null().boolean(left > 0));
+      char delivery_tag[4];
+      store_number(delivery_tag, tag, sizeof delivery_tag);
+      fields.uint(static_cast<std::uint32_t>(tag - 1)).binary({delivery_tag, sizeof delivery_tag});
+      fields.uint(/*message format*/ 0).boolean(settled).boolean(/*more*/ left > 0);
+    };
+    context_.output.frame(number_, Descriptor::kTransfer, write_fields,
+                          {take(payload[0]), take(payload[1]), take(payload[2])});
+  }
+  return left;
+}
+
+}  // namespace segue::router::amqp10

@@ -1,0 +1,62 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+
+#include "router/protocols/amqp10/session_endpoint.h"
+#include "router/rabbitmq/client_info.h"
+
+namespace segue::router::amqp10 {
+
+/// One AMQP 1.0 connection, which is one session of the session core. Handles SASL and the open,
+/// begin and close frames, and runs the links.
+class Connection final : public SessionConnection {
+ public:
+  /// See WireProtocol::accept().
+  Connection(Services& services, const tcp::SocketEvent& opened, std::function<void()> on_work)
+      : SessionConnection(services, context_, context_.output, std::move(on_work)),
+        id_(opened.id),
+        context_(services, opened, *this) {}
+
+ private:
+  /// What the connection waits for.
+  enum class Step { kSaslHeader, kSaslInit, kLogin, kAmqpHeader, kOpen, kVhost, kFrames };
+
+  bool read_frame() override;
+  bool holds_input() const override { return awaits_release_; }
+  void on_logged_in() override;
+  void on_session_closed(const v1::Close& close) override;
+  void on_session_event(SessionLink::Event& event) override;
+  void advance() override;
+  TimePoint next_deadline() const override;
+  void write_heartbeat() override { context_.output.heartbeat(); }
+  void stop_consuming() override;
+  void clear() override { sessions_.clear(); }
+  void write_close(const Status* error) override;
+  std::uint64_t memory_bytes() const override;
+  std::size_t channel_count() const override { return sessions_.size(); }
+  void describe_channels(v1::SessionDescription& session) const override;
+
+  bool read_protocol_header();
+  /// Returns false if the frame must wait until a link or a session has closed.
+  Result<bool> on_frame(const Frame& frame);
+  Status on_sasl_init(const Value& performative);
+  Status on_open(const Value& performative);
+  Result<bool> on_begin(const Frame& frame);
+  void open_session(bool only_authenticate);
+  void write_open();
+  void on_confirm(v1::Confirm& confirm);
+  void run_link(LinkId link);
+
+  const std::uint64_t id_;
+  Context context_;
+  std::map<std::uint16_t, SessionEndpoint> sessions_;  // by channel
+  rabbitmq::ClientInfo client_;
+  Step step_ = Step::kSaslHeader;
+  /// True while the next frame reuses the channel or the handle of something that is still closing.
+  bool awaits_release_ = false;
+  TimePoint woke_sleepers_at_;
+};
+
+}  // namespace segue::router::amqp10

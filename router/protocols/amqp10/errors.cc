@@ -1,0 +1,71 @@
+#include "router/protocols/amqp10/errors.h"
+
+#include <fmt/core.h>
+
+#include "common/base/utf8.h"
+
+namespace segue::router::amqp10 {
+
+namespace {
+
+constexpr std::pair<Code, std::string_view> kConditions[] = {
+    {Code::kContentTooLarge, "amqp:link:message-size-exceeded"},
+    {Code::kConnectionForced, "amqp:connection:forced"},
+    {Code::kAccessRefused, "amqp:unauthorized-access"},
+    {Code::kNotFound, "amqp:not-found"},
+    {Code::kResourceLocked, "amqp:resource-locked"},
+    {Code::kPreconditionFailed, "amqp:precondition-failed"},
+    {Code::kFrameError, "amqp:connection:framing-error"},
+    {Code::kResourceError, "amqp:resource-limit-exceeded"},
+    {Code::kQueueFull, "amqp:resource-limit-exceeded"},
+    {Code::kShardBlocked, "amqp:resource-limit-exceeded"},
+    {Code::kNotAllowed, "amqp:not-allowed"},
+    {Code::kNotImplemented, "amqp:not-implemented"},
+    {kPublishRefused, "amqp:unauthorized-access"},
+    {kDecodeError, "amqp:decode-error"},
+    {kInvalidField, "amqp:invalid-field"},
+    {kIllegalState, "amqp:illegal-state"},
+    {kResourceDeleted, "amqp:resource-deleted"},
+    {kHandleInUse, "amqp:session:handle-in-use"},
+    {kUnattachedHandle, "amqp:session:unattached-handle"},
+    {kTransferLimitExceeded, "amqp:link:transfer-limit-exceeded"},
+};
+
+std::string_view condition_of(Code code) {
+  for (const auto& [known, condition] : kConditions) {
+    if (known == code) return condition;
+  }
+  return "amqp:internal-error";
+}
+
+}  // namespace
+
+Status malformed(std::string_view what) {
+  return Status(
+      kDecodeError,
+      fmt::format("the {} has a field of the wrong type, or lacks a mandatory one", what));
+}
+
+Status unsupported(std::string_view features, std::string_view advice) {
+  return Status(Code::kNotImplemented,
+                fmt::format("{} are not supported over AMQP 1.0; {}", features, advice));
+}
+
+void append_error(Encoder& encoder, const Status& error, std::string_view queue) {
+  constexpr std::size_t kMaxTextBytes = 350;
+  if (error.is_ok()) return void(encoder.null());
+  std::string description = printable(error.message());
+  if (description.size() + queue.size() > kMaxTextBytes)
+    description.resize(kMaxTextBytes - std::min(queue.size(), kMaxTextBytes));
+  while (!is_utf8(description)) description.pop_back();
+  encoder.described(Descriptor::kError).list([&] {
+    encoder.symbol(condition_of(error.code())).string(description);
+    if (queue.empty()) return;
+    encoder.map([&] {
+      encoder.symbol("queue").string(queue);
+      encoder.symbol("reason").symbol(error.code() == Code::kQueueFull ? "maxlen" : "unavailable");
+    });
+  });
+}
+
+}  // namespace segue::router::amqp10

@@ -1,0 +1,40 @@
+#include "router/protocols/amqp10/frames.h"
+
+#include <fmt/core.h>
+
+#include "router/protocols/amqp10/errors.h"
+
+namespace segue::router::amqp10 {
+
+Result<std::optional<Frame>> peek_frame(InputBuffer& input, std::size_t max_bytes) {
+  const std::optional<std::string_view> header = input.peek(kFrameHeaderBytes);
+  if (!header) return std::optional<Frame>();
+  Reader fields(*header);
+  const std::size_t size = fields.number(4);
+  const std::size_t body_offset = 4 * fields.number(1);
+  const std::uint64_t type = fields.number(1);
+  const auto channel = static_cast<std::uint16_t>(fields.number(2));
+  if (size > max_bytes) {
+    return Status(Code::kFrameError,
+                  fmt::format("a frame has {} bytes, but the limit is {}", size, max_bytes));
+  }
+  if (body_offset < kFrameHeaderBytes || body_offset > size || type > 1)
+    return Status(Code::kFrameError, "a frame's header is malformed");
+  const std::optional<std::string_view> bytes = input.peek(size);
+  if (!bytes) return std::optional<Frame>();
+  if (body_offset == size) return std::optional(Frame{size, type == 1, channel, {}, {}});
+  Reader body(bytes->substr(body_offset));
+  const Value performative = Value::read(body);
+  if (performative.type() != Value::Type::kList || !performative.is_well_formed())
+    return Status(kDecodeError, "a frame's performative is malformed, or nested too deeply");
+  return std::optional(Frame{size, type == 1, channel, performative, body.rest()});
+}
+
+std::size_t FrameWriter::begin_frame(bool is_sasl, std::uint16_t channel) {
+  char header[kFrameHeaderBytes] = {0, 0, 0, 0, kFrameHeaderBytes / 4, is_sasl};
+  store_number(header + 6, channel, 2);
+  buffer_.append(header, sizeof header);
+  return buffer_.size() - sizeof header;
+}
+
+}  // namespace segue::router::amqp10

@@ -1,0 +1,226 @@
+#include "router/protocols/amqp10/session_endpoint.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "common/messages/expiry.h"
+#include "router/protocols/amqp10/consumer.h"
+#include "router/protocols/amqp10/errors.h"
+#include "router/protocols/amqp10/management.h"
+#include "router/protocols/amqp10/publisher.h"
+
+namespace segue::router::amqp10 {
+
+namespace {
+
+/// What a receiver's delivery state does with the message.
+struct Settlement {
+  v1::Outcome outcome;
+  std::uint64_t delay_ms = 0;
+};
+
+/// Returns nullopt for a state that is not an outcome.
+std::optional<Settlement> settlement_of(const Value& state, std::int64_t now_ms) {
+  if (state.descriptor() == Descriptor::kAccepted) return Settlement{v1::OUTCOME_ACK};
+  if (state.descriptor() == Descriptor::kRejected) return Settlement{v1::OUTCOME_REJECT};
+  if (state.descriptor() == Descriptor::kReleased) return Settlement{v1::OUTCOME_RELEASE};
+  if (state.descriptor() != Descriptor::kModified) return std::nullopt;
+  Composite modified(state);
+  if (modified.flag(/*undeliverable here*/ 1)) return Settlement{v1::OUTCOME_REJECT};
+  const auto due_ms = static_cast<std::int64_t>(modified[2].find("x-opt-delivery-time").number());
+  // Only a requeue can be delayed. A node would ignore one with too long a delay.
+  if (due_ms > now_ms) {
+    return Settlement{v1::OUTCOME_REQUEUE,
+                      static_cast<std::uint64_t>(std::min(due_ms - now_ms, kMaxExpirationMs))};
+  }
+  return Settlement{modified.flag(/*delivery failed*/ 0) ? v1::OUTCOME_REQUEUE
+                                                         : v1::OUTCOME_RELEASE};
+}
+
+}  // namespace
+
+Link* SessionEndpoint::find(std::uint32_t handle) const {
+  const auto found = links_.find(handle);
+  return found == links_.end() ? nullptr : found->second.get();
+}
+
+Link* SessionEndpoint::attached_link(std::uint32_t handle) {
+  Link* const link = find(handle);
+  if (link != nullptr && !link->is_released()) return link;
+  channel_.fail(Status(kUnattachedHandle, fmt::format("no link has the handle {}", handle)));
+  return nullptr;
+}
+
+// ---- frames
+
+Result<bool> SessionEndpoint::on_frame(const Frame& frame) {
+  const Descriptor type = frame.performative.descriptor();
+  Composite fields(frame.performative);
+  if (type == Descriptor::kEnd) {
+    is_released_ = true;
+  } else if (is_stopped_) {
+    return true;  // the client has not seen the end frame yet
+  } else if (type == Descriptor::kTransfer) {
+    SEGUE_RETURN_IF_ERROR(on_transfer(fields, frame.payload));
+  } else if (type == Descriptor::kDisposition) {
+    SEGUE_RETURN_IF_ERROR(on_disposition(fields));
+  } else if (type == Descriptor::kFlow) {
+    SEGUE_RETURN_IF_ERROR(on_flow(fields));
+  } else if (type == Descriptor::kAttach) {
+    if (Result<bool> handled = on_attach(frame.performative); !handled || !*handled) return handled;
+  } else if (type == Descriptor::kDetach) {
+    // Like RabbitMQ, ignore a repeated detach.
+    Link* const link = find(fields.required_number(0));
+    if (link != nullptr && !link->is_released()) link->on_detach(fields.flag(1));
+  } else {
+    return Status(kDecodeError, "a frame has an unknown performative");
+  }
+  continue_ending();
+  return true;
+}
+
+Result<bool> SessionEndpoint::on_attach(const Value& performative) {
+  SEGUE_ASSIGN_OR_RETURN(attach, Attach::parse(performative));
+  if (attach.handle > kMaxHandle) {
+    return Status(Code::kFrameError,
+                  fmt::format("the link handle {} exceeds the maximum of {}; use more sessions",
+                              attach.handle, kMaxHandle));
+  }
+  if (const Link* const existing = find(attach.handle)) {
+    if (existing->is_released()) return false;
+    channel_.fail(Status(kHandleInUse, fmt::format("the handle {} is in use", attach.handle)));
+    return true;
+  }
+  context_.spend(kWorkPerConvertedByte * performative.encoded().size());
+  Link& link = *(links_[attach.handle] = make_link(attach));
+  Status started = attach.is_resumed
+                       ? unsupported("resumed links", "attach a link without unsettled deliveries")
+                       : link.start(attach);
+  if (!started) link.fail(std::move(started));
+  return true;
+}
+
+std::unique_ptr<Link> SessionEndpoint::make_link(const Attach& attach) {
+  if (attach.address != kManagementAddress) {
+    if (attach.client_receives) return std::make_unique<Consumer>(context_, channel_, attach);
+    return std::make_unique<Publisher>(context_, channel_, attach);
+  }
+  const auto partner = std::ranges::find_if(pairs_, [&](const auto& entry) {
+    const Link& link = *links_.at(entry.first);
+    return link.is_attached() && link.name() == attach.name;
+  });
+  const auto pair = partner != pairs_.end() ? partner->second : std::make_shared<ManagementPair>();
+  pairs_[attach.handle] = pair;
+  if (attach.client_receives)
+    return std::make_unique<ResponseLink>(context_, channel_, attach, pair);
+  return std::make_unique<RequestLink>(context_, channel_, attach, pair);
+}
+
+Status SessionEndpoint::on_flow(Composite& fields) {
+  const std::uint32_t next_incoming_id = fields.number(0).value_or(0);
+  const std::uint32_t window = fields.required_number(1);
+  const std::optional<std::uint32_t> handle = fields.number(4);
+  const LinkFlow flow{fields.number(5), fields.number(6), fields.flag(8), fields.flag(9)};
+  if (!fields.ok()) return malformed("flow frame");
+  // The link comes first, because the frame may take back its credit.
+  if (Link* const link = handle ? attached_link(*handle) : nullptr) link->on_flow(flow);
+  channel_.on_flow(next_incoming_id, window);
+  if (!handle && flow.echo) channel_.write_flow(std::nullopt);
+  while (channel_.is_open() && !channel_.awaiting_window.empty())
+    run(channel_.awaiting_window.pop() & kMaxHandle);
+  return {};
+}
+
+Status SessionEndpoint::on_transfer(Composite& fields, std::string_view payload) {
+  channel_.on_transfer();
+  Link* const link = attached_link(fields.required_number(0));
+  if (!fields.ok()) return malformed("transfer frame");
+  if (link == nullptr) return {};
+  if (Status status = link->on_transfer(fields, payload); !status) link->fail(std::move(status));
+  return {};
+}
+
+Status SessionEndpoint::on_disposition(Composite& fields) {
+  const bool is_from_receiver = fields.flag(0);
+  const std::uint32_t first = fields.required_number(1);
+  const std::uint32_t last = fields.number(2).value_or(first);
+  const bool is_settled = fields.flag(3);
+  const Value& state = fields[4];
+  if (!fields.ok()) return malformed("disposition frame");
+  if (state.descriptor() == Descriptor::kTransactionalState)
+    return unsupported("transactions", "settle each message on its own");
+  std::optional<Settlement> settlement = settlement_of(state, context_.services.time.wall_ms);
+  if (!settlement && is_settled) settlement = Settlement{v1::OUTCOME_RELEASE};
+  // The broker has already settled the deliveries that it has received.
+  if (!is_from_receiver || !settlement) return {};
+
+  // Delivery ids wrap around, so measure their distance from the newest delivery.
+  const auto newest = static_cast<std::int64_t>(channel_.tags.last_tag());
+  const std::int64_t first_tag =
+      newest + static_cast<std::int32_t>(first - static_cast<std::uint32_t>(newest - 1));
+  const std::int64_t last_tag = first_tag + static_cast<std::int32_t>(last - first);
+  if (last_tag < first_tag) {
+    channel_.fail(Status(kInvalidField, "a disposition's last delivery precedes its first one"));
+    return {};
+  }
+  const auto as_tag = [](std::int64_t tag) {
+    return static_cast<std::uint64_t>(std::max<std::int64_t>(tag, 0));
+  };
+  channel_.tags.mark_range({as_tag(first_tag), as_tag(last_tag)}, settlement->outcome);
+  for (const DeliveryTags::Run& run : channel_.tags.take_marked())
+    context_.consumers.at(run.consumer)->settle({run.tags, run.outcome, settlement->delay_ms});
+  if (is_settled) return {};
+  context_.output.frame(channel_.number(), Descriptor::kDisposition, [&](Encoder& answer) {
+    answer.boolean(/*role: receiver*/ false)
+        .uint(first)
+        .uint(last)
+        .boolean(/*settled*/ true)
+        .copy(state);
+  });
+  return {};
+}
+
+// ---- running and ending
+
+void SessionEndpoint::run(std::uint32_t handle) {
+  Link* const link = find(handle);
+  if (link == nullptr) return;
+  link->run();
+  if (link->is_finished()) {
+    pairs_.erase(handle);
+    links_.erase(handle);
+  }
+  continue_ending();
+}
+
+void SessionEndpoint::stop() {
+  if (std::exchange(is_stopped_, true)) return;
+  for (const auto& [handle, link] : links_) link->stop();
+}
+
+void SessionEndpoint::continue_ending() {
+  if (!is_released_ && !channel_.failure) return;
+  stop();
+  if (!links_.empty() || std::exchange(has_sent_end_, true)) return;
+  context_.output.frame(channel_.number(), Descriptor::kEnd, [&](Encoder& fields) {
+    append_error(fields, channel_.failure.value_or(Status()));
+  });
+}
+
+std::uint64_t SessionEndpoint::memory_bytes() const {
+  std::uint64_t bytes = sizeof *this + channel_.memory_bytes();
+  for (const auto& [handle, link] : links_) bytes += link->memory_bytes();
+  return bytes;
+}
+
+v1::ChannelDescription SessionEndpoint::describe() const {
+  v1::ChannelDescription description;
+  description.set_number(channel_.number() + 1u);
+  description.set_confirm(true);
+  description.set_unacked(channel_.tags.unacked());
+  for (const auto& [handle, link] : links_) link->describe(description);
+  return description;
+}
+
+}  // namespace segue::router::amqp10

@@ -1,0 +1,82 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "router/protocols/mqtt/messages.h"
+#include "router/protocols/mqtt/packet_writer.h"
+#include "router/wire/wire_context.h"
+
+namespace segue::router::mqtt {
+
+/// Counts the messages that the router itself has dropped, by reason.
+struct Discards {
+  std::uint64_t no_matching_filter = 0;
+  std::uint64_t no_local = 0;
+  std::uint64_t too_large = 0;
+  std::uint64_t expired = 0;
+  std::uint64_t failed_wills = 0;
+};
+
+/// The objects that all connections of a router share.
+struct Services : WireServices {
+  explicit Services(const WireServices& router) : WireServices(router) {}
+
+  /// Returns the Unix time in microseconds.
+  std::function<std::int64_t()> wall_us = [this] { return time.wall_ms * 1000; };
+  DeliveryConverter deliveries{config.mqtt.exchange};
+  /// The header of the publish that is being converted, and its serialized form.
+  v1::MessageHeader header;
+  std::string serialized_header;
+  Discards discards;
+};
+
+/// The client's identity, from its CONNECT packet and its login.
+struct Client {
+  std::string id;
+  std::string vhost;
+  Principal principal;
+  /// When the login ended, in Unix microseconds.
+  std::int64_t connected_us = 0;
+  bool clean_start = false;
+  /// How long the session outlasts the connection. A session with a nonzero expiry is "kept".
+  std::uint32_t session_expiry_seconds = 0;
+  std::uint16_t receive_maximum = UINT16_MAX;
+  std::uint16_t topic_alias_maximum = 0;
+};
+
+/// Returns the name of the queue that stores a client's session.
+std::string session_queue_name(std::string_view client_id);
+
+/// The state that the parts of one connection share. Not thread-safe.
+struct Context : WireContext {
+  using OnReply = std::function<void(const v1::Reply&, const SharedBytes& body)>;
+  /// Small, because thousands of devices must fit in memory while they wait for publish credit.
+  static constexpr std::uint32_t kMinReadAhead = 2 << 10;
+
+  Context(Services& shared, const tcp::SocketEvent& opened, SessionLink::Owner& connection)
+      : WireContext(shared, opened, output, connection, kMinReadAhead),
+        services(shared),
+        owner(connection) {}
+
+  /// Makes the connection close with `error`, unless it has already failed.
+  void fail(Outcome error) {
+    if (!failure) failure = std::move(error);
+  }
+  /// Sends a request, and stops reading packets until `on_reply` has run. That never happens if the
+  /// session ends or the connection fails first.
+  void request(v1::Request message, OnReply on_reply);
+  /// Returns the queue from the router's copy of the catalog, or null.
+  const v1::QueueDefinition* find_queue(std::string_view name) const;
+
+  Services& services;
+  SessionLink::Owner& owner;
+  Client client;
+  PacketWriter output;
+  std::optional<Outcome> failure;
+  std::uint32_t pending_requests = 0;
+};
+
+}  // namespace segue::router::mqtt

@@ -1,0 +1,194 @@
+#include "router/protocols/mqtt/deliveries.h"
+
+#include <algorithm>
+
+namespace segue::router::mqtt {
+
+namespace {
+
+// A QoS 0 message is acknowledged once it is in the output, so no prefetch limit bounds the output.
+constexpr std::uint64_t kMaxUnwrittenBytes = 128 << 10;
+constexpr std::uint16_t kMaxOutboundAliases = 32;
+// Lets a message with an expiry interval of 0 reach a subscriber that is waiting for it.
+constexpr std::int64_t kExpiryToleranceMs = 250;
+
+}  // namespace
+
+void Deliveries::add(v1::RawDeliver& raw, const SharedBytes& bodies) {
+  Result<DeliveredBatch> batch = DeliveredBatch::parse(raw, bodies);
+  if (!batch) return context_.fail({Reason::kUnspecifiedError, batch.status().message()});
+  held_bytes_ += batch->memory_bytes();
+  held_.push_back({*std::move(batch)});
+}
+
+const Message& Deliveries::convert(std::string_view header) {
+  // A header can hold thousands of user properties.
+  constexpr std::size_t kWorkPerHeaderByte = 4;
+  context_.spend(kWorkPerHeaderByte * header.size());
+  return context_.services.deliveries.convert(header);
+}
+
+bool Deliveries::output_is_full() const {
+  return context_.output.unwritten_bytes() >= kMaxUnwrittenBytes;
+}
+
+bool Deliveries::send() {
+  if (parts_.in_flight.retained_count() == 0) retained_filters_.clear();
+  while (RetainedReader::Scan* const scan = parts_.retained.current()) {
+    if (!send_retained(*scan)) return output_is_full();
+  }
+  if (parts_.retained.holds_live_messages()) return false;
+  if (!held_.empty()) parts_.retained.on_overtaken();
+  for (; !held_.empty(); release_first()) {
+    if (!send_batch(held_.front())) return output_is_full();
+  }
+  return false;
+}
+
+bool Deliveries::send_retained(RetainedReader::Scan& scan) {
+  const Subscription* const subscription = parts_.subscriptions.find(scan.filter);
+  if (subscription == nullptr) scan = {.filter = scan.filter, .more = false};
+  for (; scan.has_message(); ++scan.next) {
+    if (context_.must_yield()) return false;
+    const Message& message = convert(scan.page->header(scan.next));
+    Match match;
+    match.add(*subscription, message, context_.client.id);
+    if (!match.wanted) continue;
+    const std::uint8_t qos = std::min(message.qos, match.qos);
+    if (!write({message, scan.page->body(scan.next), {}, qos, true, false, match.id_properties}))
+      return false;
+    if (qos > 0 && retained_filters_.insert(scan.filter).second) parts_.record.save_later();
+  }
+  return true;
+}
+
+bool Deliveries::send_batch(Held& held) {
+  const Subscription* const shared = held.batch.consumer() == parts_.queue.consumer()
+                                         ? nullptr
+                                         : parts_.subscriptions.find(held.batch.consumer());
+  if (shared == nullptr && held.batch.consumer() != parts_.queue.consumer())
+    return true;  // it has ended
+  const std::uint64_t start = context_.output.offset();
+  while (held.next < held.batch.count() && !context_.must_yield() && send_message(held, shared))
+    ++held.next;
+  if (const std::uint64_t end = context_.output.offset(); end > start)
+    context_.link.on_delivered(held.batch.consumer(), held.batch.tag(held.next - 1),
+                               {start, end - 1});
+  return held.next == held.batch.count();
+}
+
+bool Deliveries::send_message(const Held& held, const Subscription* shared) {
+  InFlight::Source source{held.batch.consumer(), held.batch.tag(held.next)};
+  if (shared == nullptr) source.position = held.batch.offset(held.next);
+  // For a member of a shared subscription, a redelivery is a new message with a new packet id.
+  const bool redelivered = source.position && held.batch.redelivered(held.next);
+  // A transient queue that has lost its messages gives their positions to new ones.
+  const InFlight::Repeat repeat = source.position && (redelivered || parts_.queue.is_durable())
+                                      ? parts_.in_flight.find_repeat(source)
+                                      : InFlight::Repeat::kNo;
+  if (repeat == InFlight::Repeat::kHandled) return true;
+
+  const Message& message = convert(held.batch.messages().header(held.next));
+  Match match;
+  if (shared != nullptr) {
+    match.add(*shared, message, context_.client.id);
+    if (!match.routed && !match.matched) match.add_unrouted(shared->options.qos);
+  } else {
+    match = parts_.subscriptions.match(message, context_.client.id);
+    context_.spend(parts_.subscriptions.scanned_count() * (4 + message.topic.size()));
+  }
+  Discards& discards = context_.services.discards;
+  if (!match.wanted) {
+    ++(match.matched ? discards.no_local : discards.no_matching_filter);
+    settle(source, v1::OUTCOME_ACK);
+    return true;
+  }
+  const bool resends = repeat == InFlight::Repeat::kResend;
+  const std::uint8_t qos = resends ? 2 : std::min(message.qos, match.qos);
+  return write({message, held.batch.messages().body(held.next), source, qos,
+                message.retain && match.retain_as_published, resends || (qos == 1 && redelivered),
+                match.id_properties});
+}
+
+bool Deliveries::write(const Outgoing& outgoing) {
+  if (output_is_full()) return false;
+  const Message& message = outgoing.message;
+  Services& services = context_.services;
+  const bool can_expire = message.expires_ms > 0;
+  const std::int64_t remaining_ms = can_expire ? message.expires_ms - services.time.wall_ms : 0;
+  std::string properties;
+  if (context_.output.version() == Version::k5) {
+    properties = message.properties;
+    properties += outgoing.id_properties;
+    const auto seconds = std::clamp<std::int64_t>((remaining_ms + 999) / 1000, 0, UINT32_MAX);
+    if (can_expire)
+      append_property(properties, PropertyId::kMessageExpiry, static_cast<std::uint32_t>(seconds));
+  }
+  PacketWriter::Delivery packet{
+      message.topic, outgoing.qos,    outgoing.retain, outgoing.duplicate, 0,
+      properties,    outgoing.payload};
+  // The queue removes expired messages, except those that have waited here.
+  const bool expired = remaining_ms < -kExpiryToleranceMs && !outgoing.duplicate;
+  if (expired || !context_.output.fits(packet)) {
+    ++(expired ? services.discards.expired : services.discards.too_large);
+    // A rejected message can be dead-lettered. Rejecting a dead letter could make it circle
+    // forever.
+    settle(outgoing.source, message.is_dead_letter ? v1::OUTCOME_ACK : v1::OUTCOME_REJECT);
+    return true;
+  }
+  if (outgoing.qos == 0) {
+    settle(outgoing.source, v1::OUTCOME_ACK);
+  } else {
+    packet.packet_id = parts_.in_flight.start(outgoing.source, outgoing.qos);
+    if (packet.packet_id == 0) return false;
+  }
+  std::string aliased_properties;
+  context_.output.publish(with_alias(packet, aliased_properties));
+  return true;
+}
+
+PacketWriter::Delivery Deliveries::with_alias(const PacketWriter::Delivery& packet,
+                                              std::string& properties) {
+  const auto known = topic_aliases_.find(packet.topic);
+  const bool is_new = known == topic_aliases_.end();
+  const auto alias = static_cast<std::uint16_t>(is_new ? topic_aliases_.size() + 1 : known->second);
+  if (alias > std::min(context_.client.topic_alias_maximum, kMaxOutboundAliases)) return packet;
+  properties = packet.properties;
+  append_property(properties, PropertyId::kTopicAlias, alias);
+  PacketWriter::Delivery aliased = packet;
+  aliased.properties = properties;
+  if (!is_new) aliased.topic = {};
+  if (!context_.output.fits(aliased)) return packet;
+  if (is_new) topic_aliases_.emplace(packet.topic, alias);
+  return aliased;
+}
+
+void Deliveries::settle(const InFlight::Source& source, v1::Outcome outcome) {
+  if (source.tag != 0) context_.link.settle(source.consumer, {source.tag, source.tag}, outcome);
+}
+
+void Deliveries::release_first() {
+  const Held& held = held_.front();
+  if (held.next < held.batch.count()) {
+    context_.link.settle(held.batch.consumer(), held.batch.tags_from(held.next),
+                         v1::OUTCOME_RELEASE, /*unseen=*/true);
+  }
+  held_bytes_ -= held.batch.memory_bytes();
+  held_.pop_front();
+}
+
+void Deliveries::release_all() {
+  while (!held_.empty()) release_first();
+}
+
+void Deliveries::describe(v1::MqttSessionRecord& record) const {
+  std::set<std::string> filters;
+  if (parts_.in_flight.retained_count() > 0) filters = retained_filters_;
+  for (const RetainedReader::Scan& scan : parts_.retained.scans()) {
+    const Subscription* const subscription = parts_.subscriptions.find(scan.filter);
+    if (subscription != nullptr && subscription->options.qos > 0) filters.insert(scan.filter);
+  }
+  for (const std::string& filter : filters) record.add_retained_filters(filter);
+}
+
+}  // namespace segue::router::mqtt

@@ -1,0 +1,80 @@
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <map>
+#include <set>
+#include <string>
+
+#include "router/protocols/mqtt/in_flight.h"
+#include "router/protocols/mqtt/retained_reader.h"
+#include "router/protocols/mqtt/session_queue.h"
+#include "router/protocols/mqtt/subscription_table.h"
+#include "router/wire/delivered_batch.h"
+
+namespace segue::router::mqtt {
+
+/// Sends retained messages and the deliveries of a connection's consumers as PUBLISH packets. A
+/// delivery waits here, unsettled, while the client or its socket cannot take it. The consumers'
+/// prefetch limits bound these deliveries. Not thread-safe.
+class Deliveries {
+ public:
+  struct Parts {
+    const SessionQueue& queue;
+    SubscriptionTable& subscriptions;
+    RetainedReader& retained;
+    InFlight& in_flight;
+    SessionRecord& record;
+  };
+
+  Deliveries(Context& context, const Parts& parts) : context_(context), parts_(parts) {}
+
+  void add(v1::RawDeliver& raw, const SharedBytes& bodies);
+  /// Sends as many messages as possible. Returns true if it has stopped only because the output is
+  /// full.
+  bool send();
+  /// Returns the unsent deliveries to their queues.
+  void release_all();
+  /// Adds the filters whose retained messages may not have reached the client.
+  void describe(v1::MqttSessionRecord& record) const;
+  std::uint64_t memory_bytes() const { return held_bytes_ + parts_.retained.memory_bytes(); }
+
+ private:
+  struct Held {
+    DeliveredBatch batch;
+    std::uint32_t next = 0;  // the index of the first unsent message
+  };
+  struct Outgoing {
+    const Message& message;
+    std::string_view payload;
+    InFlight::Source source;
+    std::uint8_t qos;
+    bool retain;
+    bool duplicate;
+    std::string_view id_properties;
+  };
+
+  /// Converts a header, and charges the work to the connection's turn.
+  const Message& convert(std::string_view header);
+  bool output_is_full() const;
+  /// These return false if a message must wait.
+  bool send_retained(RetainedReader::Scan& scan);
+  bool send_batch(Held& held);
+  bool send_message(const Held& held, const Subscription* shared);
+  bool write(const Outgoing& outgoing);
+  /// Returns the packet with a topic alias, if the client accepts one and the packet still fits.
+  /// `properties` receives the storage for its properties.
+  PacketWriter::Delivery with_alias(const PacketWriter::Delivery& packet, std::string& properties);
+  void settle(const InFlight::Source& source, v1::Outcome outcome);
+  void release_first();
+
+  Context& context_;
+  const Parts parts_;
+  std::list<Held> held_;
+  std::uint64_t held_bytes_ = 0;
+  std::map<std::string, std::uint16_t, std::less<>> topic_aliases_;
+  /// The filters whose retained messages may be unacknowledged. Cleared once all are acknowledged.
+  std::set<std::string> retained_filters_;
+};
+
+}  // namespace segue::router::mqtt

@@ -1,0 +1,29 @@
+#pragma once
+
+// The translation of a CONNECT packet, and the content of its CONNACK.
+
+#include <cstdint>
+#include <string>
+
+#include "router/protocols/mqtt/context.h"
+
+namespace segue::router::mqtt {
+
+/// The terms of a connection that only its handshake and its timer need.
+struct Terms {
+  std::uint32_t requested_expiry_seconds = 0;
+  std::uint16_t requested_keep_alive_seconds = 0;
+  std::uint16_t keep_alive_seconds = 0;
+  bool has_assigned_id = false;
+};
+
+/// Returns the session expiry that the router grants instead of the requested one.
+std::uint32_t granted_expiry(const MqttConfig& config, std::uint32_t seconds);
+
+/// Fills `context.client` and `terms`, and starts the login. `number` is unique to the connection.
+Violation log_in(const Connect& connect, std::uint64_t number, Context& context, Terms& terms);
+
+/// Returns the properties of a successful CONNACK, in wire format.
+std::string accept_properties(const Context& context, const Terms& terms);
+
+}  // namespace segue::router::mqtt

@@ -1,0 +1,17 @@
+#include "router/protocols/mqtt/protocol.h"
+
+namespace segue::router::mqtt {
+
+void Protocol::add_metrics(metrics::Report& report) const {
+  const Discards& discards = services_.discards;
+  report.gauge("segue_router_mqtt_connections", "MQTT clients that have logged in.")
+      .add(client_ids_.size());
+  report.counter("segue_router_mqtt_discarded_messages_total", "MQTT messages that were dropped.")
+      .add(discards.no_matching_filter, {{"reason", "no_matching_filter"}})
+      .add(discards.no_local, {{"reason", "no_local"}})
+      .add(discards.too_large, {{"reason", "too_large"}})
+      .add(discards.expired, {{"reason", "expired"}})
+      .add(discards.failed_wills, {{"reason", "failed_will"}});
+}
+
+}  // namespace segue::router::mqtt

@@ -1,0 +1,86 @@
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "router/protocols/mqtt/session_record.h"
+#include "router/protocols/mqtt/subscription_table.h"
+
+namespace segue::router::mqtt {
+
+/// The highest topic alias that a client may use.
+inline constexpr std::uint16_t kMaxInboundAlias = 64;
+
+/// Publishes a client's messages, and acknowledges them in the order in which they arrived. Not
+/// thread-safe.
+///
+/// The session's record stores the producer id and sequence number of a QoS 2 message before it is
+/// published. If the client resends it on another connection, it is published under that identity
+/// again, and the shards that already have it discard it.
+class Publisher {
+ public:
+  Publisher(Context& context, SessionRecord& record, const SubscriptionTable& subscriptions)
+      : context_(context), record_(record), subscriptions_(subscriptions) {}
+
+  void restore(const v1::MqttSessionRecord& record);
+  void describe(v1::MqttSessionRecord& record) const;
+
+  /// Returns false if the packet must be passed again after the pending request.
+  bool publish(Publish& packet);
+  /// Handles a PUBREL.
+  void release(std::uint16_t packet_id);
+  void on_confirm(const v1::Confirm& confirm);
+  /// Writes the acknowledgements that are due.
+  void poll();
+
+  /// Returns false while no further packet may be read.
+  bool ready() const { return resend_ == nullptr && replies_.size() < UINT16_MAX; }
+  bool is_resending() const { return resend_ != nullptr; }
+  std::uint64_t memory_bytes() const;
+
+ private:
+  /// A PUBACK, PUBREC or PUBCOMP that has not been written.
+  struct Reply {
+    Type type;
+    std::uint16_t packet_id;
+    /// The sequence numbers of the message and its retained copy. Both are 0 if none is awaited.
+    NumberRange seqs = {0, 0};
+    Outcome outcome = {};
+    /// True if it answers a repeated PUBLISH, and so shares the outcome of an earlier reply.
+    bool is_repeat = false;
+  };
+  /// A QoS 2 message that awaits its PUBREL.
+  using Unreleased = v1::MqttSessionRecord::Inbound;
+
+  Violation resolve_alias(Publish& packet);
+  /// Returns the reason why the message in Services::header is refused, or else success. Returns
+  /// nullopt after requesting the queue for retained messages.
+  std::optional<Outcome> check(const Publish& packet, const Session& session);
+  /// Returns the sequence numbers of the new messages.
+  NumberRange send(const Publish& packet);
+  void resend(const Publish& packet, const Unreleased& original);
+  void on_error(NumberRange seqs, const v1::Error& error);
+  void write(Reply& reply);
+
+  Context& context_;
+  SessionRecord& record_;
+  const SubscriptionTable& subscriptions_;
+  std::uint64_t last_seq_ = 0;
+  std::list<Reply> replies_;
+  /// These hold the sequence numbers of messages in `replies_`.
+  RangeSet unanswered_;
+  RangeSet unroutable_;
+  std::map<std::uint64_t, std::shared_ptr<const Outcome>> errors_;
+  /// True after an error that the client cannot be told. A later reply would be out of order.
+  bool stopped_ = false;
+  std::map<std::uint16_t, Unreleased> unreleased_;
+  std::unique_ptr<Courier> resend_;  // for the last reply
+  std::map<std::uint16_t, std::string> topic_aliases_;
+  std::unique_ptr<Outcome> declare_error_;
+};
+
+}  // namespace segue::router::mqtt

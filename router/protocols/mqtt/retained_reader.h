@@ -1,0 +1,65 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <string>
+
+#include "common/messages/message_batch.h"
+#include "router/protocols/mqtt/context.h"
+
+namespace segue::router::mqtt {
+
+/// Reads the retained messages for a connection's new subscriptions, one page at a time. Not
+/// thread-safe.
+class RetainedReader {
+ public:
+  /// The progress of one subscription. The page may also have topics that its filter does not
+  /// match.
+  struct Scan {
+    std::string filter;
+    MessageBatchPtr page = {};
+    std::uint32_t next = 0;  // the index of the page's first unsent message
+    std::string through_key = {};
+    bool more = true;
+
+    bool has_message() const { return page != nullptr && next < page->count(); }
+  };
+
+  explicit RetainedReader(Context& context) : context_(context) {}
+
+  /// Starts a scan. `done`, if set, normally runs once it is known whether the scan finds anything.
+  /// Until then, the scan counts as a pending request of the connection.
+  void start(const std::string& filter, std::function<void()> done);
+  /// Stops waiting for a read that is overdue.
+  void poll();
+  /// Returns the oldest scan if it has a message, and otherwise requests its next page.
+  Scan* current();
+  const std::list<Scan>& scans() const { return scans_; }
+
+  /// Returns true if live messages must wait, because a retained one could otherwise follow a newer
+  /// message of its topic. They do not wait while the retained messages are unavailable.
+  bool holds_live_messages() const { return !scans_.empty() && !failing_; }
+  /// Reports that live messages are being sent, which makes the pages read so far outdated.
+  void on_overtaken();
+  /// Returns when a read is overdue, or when a failed one is repeated.
+  TimePoint next_timer() const {
+    return failing_ != reading_ && !scans_.empty() ? due_at_ : TimePoint::max();
+  }
+  std::uint64_t memory_bytes() const;
+
+ private:
+  void read(std::list<Scan>::iterator scan);
+  void on_page(Scan& scan, const v1::Reply& reply, const SharedBytes& bodies);
+  void end_wait();
+
+  Context& context_;
+  std::list<Scan> scans_;
+  bool reading_ = false;
+  bool failing_ = false;
+  bool overtaken_ = false;  // since the current read began
+  TimePoint due_at_{};
+  std::function<void()> on_first_page_;
+};
+
+}  // namespace segue::router::mqtt

@@ -1,0 +1,82 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "router/protocols/mqtt/retained_reader.h"
+#include "router/protocols/mqtt/session_queue.h"
+#include "router/protocols/mqtt/subscription_table.h"
+
+namespace segue::router::mqtt {
+
+/// Carries out SUBSCRIBE and UNSUBSCRIBE packets, one filter after the other. It skips each request
+/// whose result the catalog already has, so repeating a subscription needs no catalog leader. Not
+/// thread-safe.
+class Subscriber {
+ public:
+  Subscriber(Context& context, SessionQueue& queue, SubscriptionTable& table,
+             RetainedReader& retained)
+      : context_(context), queue_(queue), table_(table), retained_(retained) {}
+
+  /// Starts a SUBSCRIBE or UNSUBSCRIBE. Requires idle().
+  void start(Type type, Subscribe packet);
+  /// Loads the subscriptions of a resumed session, checks their permissions, and joins the shared
+  /// ones. Calls `done`, or fails the connection. Requires idle().
+  void resume(std::function<void()> done);
+  /// Continues the current packet. Returns true if it has done anything.
+  bool advance();
+  bool idle() const { return job_ == nullptr; }
+  /// Returns true if the session's queue or a shared subscription depends on the consumer.
+  bool uses(std::uint64_t consumer) const {
+    return consumer == queue_.consumer() || table_.find(consumer) != nullptr ||
+           (!idle() && consumer == job_->consumer);
+  }
+  std::uint64_t memory_bytes() const { return idle() ? 0 : job_->bytes; }
+
+ private:
+  using Step = void (Subscriber::*)();
+  struct Job {
+    Type type;
+    Subscribe packet;
+    std::function<void()> on_resumed = {};
+    /// The results of the filters that have ended, which makes its size the current filter's index.
+    std::string reasons = {};
+    Outcome error = {};          // the latest
+    std::uint64_t consumer = 0;  // of the current filter, if that is shared and new
+    std::uint64_t bytes = 0;
+  };
+
+  const Subscribe::Entry& entry() const { return job_->packet.entries[job_->reasons.size()]; }
+  std::string shared_queue() const;
+  /// Sends a request, and continues with `next` unless it fails.
+  void request(v1::Request message, Step next);
+  /// Binds the queue, unless the binding `exists` and the user may still create it.
+  void bind(const v1::BindingDefinition& binding, bool exists, Step next);
+  v1::BindingDefinition binding_of(const std::string& queue, std::string key) const;
+  v1::BindingDefinition session_binding() const;
+  void cancel(std::uint64_t consumer);
+
+  // The steps of a subscription, in order. The first three are only for a shared one.
+  void subscribe();
+  void bind_shared_queue();
+  void consume_shared_queue();
+  void open_session_queue();
+  void bind_session_queue();
+  void add_subscription();
+  /// Removes the bindings that the subscription no longer needs, and then ends the filter.
+  void remove_bindings();
+
+  void end_filter(const Outcome& outcome);
+  void finish();
+
+  Context& context_;
+  SessionQueue& queue_;
+  SubscriptionTable& table_;
+  RetainedReader& retained_;
+  std::unique_ptr<Job> job_;
+  bool sends_retained_ = false;  // for the current filter
+};
+
+}  // namespace segue::router::mqtt

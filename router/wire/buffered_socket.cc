@@ -1,0 +1,115 @@
+#include "router/wire/buffered_socket.h"
+
+#include <algorithm>
+
+namespace segue::router {
+
+namespace {
+
+// How far the socket is read ahead of the input that has been consumed.
+constexpr std::uint64_t kMaxReadAhead = 512 << 10;
+
+}  // namespace
+
+void InputBuffer::add(std::string bytes) {
+  received_ += bytes.size();
+  if (buffer_.empty()) {
+    buffer_ = std::move(bytes);
+  } else {
+    buffer_ += bytes;
+  }
+}
+
+void InputBuffer::compact() {
+  if (position_ == 0) return;
+  std::string rest = buffer_.substr(std::exchange(position_, 0));
+  buffer_.swap(rest);
+}
+
+BufferedSocket::BufferedSocket(const tcp::SocketEvent& opened, const WireServices& services,
+                               OutputBuffer& output, SessionLink& link,
+                               std::uint32_t min_read_ahead)
+    : socket_(opened.socket),
+      services_(services),
+      output_(output),
+      link_(link),
+      min_read_ahead_(min_read_ahead),
+      address_(opened.text) {
+  allow_input(nullptr);
+}
+
+void BufferedSocket::on_event(tcp::SocketEvent& event) {
+  using Type = tcp::SocketEvent::Type;
+  if (event.type == Type::kData) {
+    input_.add(std::move(event.text));
+    link_.on_memory_changed();
+  } else if (event.type == Type::kWritten) {
+    output_.written_ += event.bytes;
+  } else if (event.type == Type::kProxied) {
+    address_ = std::move(event.text);
+    proxied_port_ = event.client_port;
+  } else if (event.type == Type::kSecured) {
+    certificate_name_ = std::move(event.text);
+    verify_ = std::move(event.verify_certificate);
+  } else if (event.type == Type::kBadProxy) {
+    services_.log.warn("proxy_header_refused", {{"address", address_}, {"reason", event.text}});
+  } else if (event.type == Type::kBadWebSocket) {
+    services_.log.info("websocket_refused", {{"address", address_}, {"reason", event.text}});
+  } else if (event.type == Type::kClosed) {
+    if (!event.text.empty()) {
+      services_.log.info("tls_handshake_failed", {{"address", address_}, {"reason", event.text}});
+    }
+    disconnected_ = true;
+    output_.mute();
+  }
+}
+
+std::vector<tcp::SocketEvent> BufferedSocket::replay(std::uint64_t id) const {
+  using Type = tcp::SocketEvent::Type;
+  SEGUE_CHECK(input_.consumed() == 0 && output_.offset() == 0);
+  std::vector<tcp::SocketEvent> events{
+      {.type = Type::kOpened, .id = id, .text = address_, .socket = socket_},
+      {.type = Type::kProxied, .id = id, .text = address_, .client_port = proxied_port_},
+      {.type = Type::kSecured, .id = id, .text = certificate_name_, .verify_certificate = verify_},
+      {.type = Type::kData, .id = id, .text = std::string(input_.unread())}};
+  if (disconnected_) events.push_back({.type = Type::kClosed, .id = id});
+  return events;
+}
+
+void BufferedSocket::allow_input(const Session* session) {
+  input_.compact();
+  link_.on_memory_changed();
+  if (closed_) return;
+  const std::uint64_t window =
+      std::clamp<std::uint64_t>(session == nullptr ? 0 : session->ledger()->options().window_bytes,
+                                min_read_ahead_, kMaxReadAhead);
+  const std::uint64_t needed = std::max<std::uint64_t>(window / 2, input_.awaited_bytes());
+  if (allowed_ >= input_.consumed() + needed) return;
+  allowed_ = input_.consumed() + std::max(window, needed);
+  socket_->read_until(allowed_);
+}
+
+std::size_t BufferedSocket::flush() {
+  if (output_.buffer_.empty()) return 0;
+  last_output_at_ = services_.time.now;
+  output_.taken_ += output_.buffer_.size();
+  const std::size_t written = socket_->write(std::exchange(output_.buffer_, {}));
+  output_.written_ += written;
+  return written;
+}
+
+void BufferedSocket::close(bool end_output) {
+  closed_ = true;
+  input_.consume(input_.unread().size());
+  flush();
+  output_.mute();
+  socket_->close(end_output);
+}
+
+SocketEnds BufferedSocket::ends() const {
+  SocketEnds result = socket_->ends();
+  if (proxied_port_ != 0) result.peer_port = proxied_port_;
+  return result;
+}
+
+}  // namespace segue::router

@@ -1,0 +1,147 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "router/wire/session_link.h"
+#include "router/wire/wire_protocol.h"
+
+namespace segue::router {
+
+/// The most output that may stay queued after the session has ended. No budget covers it.
+inline constexpr std::uint64_t kMaxOutputAfterSession = 256 << 10;
+
+/// The bytes that a client has sent. Views stay valid until the next add() or compact().
+class InputBuffer {
+ public:
+  void add(std::string bytes);
+  std::string_view unread() const { return std::string_view(buffer_).substr(position_); }
+  /// Returns the next `count` bytes, or nullopt if fewer have arrived. The socket is then read
+  /// until they have, so the caller must limit `count`.
+  std::optional<std::string_view> peek(std::size_t count) {
+    awaited_bytes_ = count;
+    if (buffer_.size() - position_ < count) return std::nullopt;
+    return std::string_view(buffer_.data() + position_, count);
+  }
+  /// Requires that `count` bytes are unread.
+  void consume(std::size_t count) {
+    position_ += count;
+    awaited_bytes_ = 0;
+  }
+  /// Frees the input that has been consumed.
+  void compact();
+
+  /// These count the bytes since the connection began.
+  std::uint64_t received() const { return received_; }
+  std::uint64_t consumed() const { return received_ - (buffer_.size() - position_); }
+  /// Returns the count of the last peek(), or 0 after consume().
+  std::size_t awaited_bytes() const { return awaited_bytes_; }
+  std::size_t memory_bytes() const { return buffer_.empty() ? 0 : buffer_.capacity(); }
+
+ private:
+  std::string buffer_;
+  std::size_t position_ = 0;
+  std::uint64_t received_ = 0;
+  std::size_t awaited_bytes_ = 0;
+};
+
+/// The bytes for a client. A protocol's encoder derives from it, and appends to `buffer_` unless it
+/// is muted.
+class OutputBuffer {
+ public:
+  /// Discards all further output.
+  void mute() { muted_ = true; }
+  bool muted() const { return muted_; }
+  /// Prepares for `bytes` more of output.
+  void reserve(std::size_t bytes) { buffer_.reserve(buffer_.size() + bytes); }
+  /// Returns the number of bytes appended since the connection began.
+  std::uint64_t offset() const { return taken_ + buffer_.size(); }
+  /// Returns how many of them have not been written to the socket.
+  std::uint64_t unwritten_bytes() const { return offset() - written_; }
+
+ protected:
+  std::string buffer_;
+
+ private:
+  friend class BufferedSocket;
+
+  std::uint64_t taken_ = 0;  // passed to the socket, which queues what it cannot write
+  std::uint64_t written_ = 0;
+  bool muted_ = false;
+};
+
+/// A connection's use of its socket: buffering, flow control in both directions, and what the
+/// PROXY header and the TLS handshake have revealed about the client. Not thread-safe.
+class BufferedSocket {
+ public:
+  static constexpr std::uint32_t kMinReadAhead = 16 << 10;
+
+  /// `opened` is the socket's first event. The other references must outlive this object. The
+  /// socket is read `min_read_ahead` bytes ahead even if the publish window is smaller.
+  BufferedSocket(const tcp::SocketEvent& opened, const WireServices& services, OutputBuffer& output,
+                 SessionLink& link, std::uint32_t min_read_ahead = kMinReadAhead);
+
+  void on_event(tcp::SocketEvent& event);
+  /// Returns events that bring another BufferedSocket into this one's state, starting with kOpened.
+  /// Requires that no input has been consumed, and that there was no output.
+  std::vector<tcp::SocketEvent> replay(std::uint64_t id) const;
+
+  InputBuffer& input() { return input_; }
+  const InputBuffer& input() const { return input_; }
+  /// Frees the consumed input, and lets the socket be read further ahead: as far as the publish
+  /// window of `session`, which is null before the login has ended. Call at the end of each poll().
+  void allow_input(const Session* session);
+  /// Returns true if the socket is not read, because too much input is unconsumed.
+  bool input_paused() const { return input_.received() >= allowed_; }
+
+  /// Passes the output to the socket. Returns the number of bytes that were written at once.
+  std::size_t flush();
+  /// Reports the deliveries that have been written to the session, which then sends more.
+  void report_written() { link_.on_written(output_.written_); }
+  /// Returns true if the client must read its replies before it gets more. Deliveries do not count,
+  /// because a client that blocks in a write would never read them.
+  bool replies_backed_up() const {
+    constexpr std::uint64_t kMaxUnwrittenReplies = 4 << 20;
+    return output_.unwritten_bytes() >= kMaxUnwrittenReplies + link_.unwritten_delivery_bytes();
+  }
+
+  /// Flushes the output, and discards all further input and output. See tcp::Socket::close().
+  void close(bool end_output);
+  /// Closes the socket at once.
+  void abort() { socket_->abort(); }
+  /// Returns true once the socket is gone. Input may remain.
+  bool disconnected() const { return disconnected_; }
+  /// See tcp::Socket::peer_has_closed().
+  bool peer_has_closed() const { return socket_->peer_has_closed(); }
+  TimePoint last_output_at() const { return last_output_at_; }
+
+  /// Returns the client's IP address, which a proxy may have reported.
+  const std::string& address() const { return address_; }
+  SocketEnds ends() const;
+  /// Returns the common name in the client's verified certificate, or an empty string.
+  const std::string& certificate_name() const { return certificate_name_; }
+  /// Returns ACCESS_REFUSED if the client's certificate has expired or lost its authority since the
+  /// TLS handshake. Call once, at the end of the login.
+  Status verify_certificate() { return verify_ ? std::exchange(verify_, {})() : Status(); }
+
+ private:
+  const std::shared_ptr<tcp::Socket> socket_;
+  const WireServices& services_;
+  OutputBuffer& output_;
+  SessionLink& link_;
+  const std::uint32_t min_read_ahead_;
+  InputBuffer input_;
+  std::uint64_t allowed_ = 0;  // the socket may read this many bytes in total
+  bool closed_ = false;
+  bool disconnected_ = false;
+  TimePoint last_output_at_;
+  std::string address_;
+  std::uint16_t proxied_port_ = 0;  // the client's port according to a proxy
+  std::string certificate_name_;
+  std::function<Status()> verify_;
+};
+
+}  // namespace segue::router

@@ -1,0 +1,62 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <list>
+
+#include "router/wire/wire_context.h"
+
+namespace segue::router {
+
+/// Sends a connection's requests as the limit on requests in flight allows. Repeats a request while
+/// its node is unavailable, because clients cannot be told of a temporary failure. Not thread-safe.
+class RequestQueue {
+ public:
+  using OnReply = std::function<void(v1::Reply&)>;
+
+  /// The references must outlive this object.
+  RequestQueue(const WireServices& services, WireContext& context)
+      : services_(services), context_(context) {}
+
+  /// Sends the request now if it can. Requests start in order, except for repetitions. A Consume
+  /// request gets its consumer number here, and ConsumeOk returns it. `on_reply` runs within
+  /// SessionLink::on_reply(), and never after the session has been dropped.
+  void send(v1::Request request, OnReply on_reply);
+  /// Sends the requests that have waited.
+  void poll();
+  /// Returns when poll() must run to repeat a request.
+  TimePoint next_timer() const {
+    return failed_.empty() ? TimePoint::max() : failed_.front().retry_at;
+  }
+
+  /// Returns true if every request has had its reply.
+  bool empty() const { return bytes_ == 0; }
+  /// Returns true if the connection must stop reading input that causes requests.
+  bool backed_up() const { return bytes_ >= kMaxBytes; }
+  std::uint64_t memory_bytes() const { return bytes_; }
+  /// Forgets the requests. Requires that the session has been dropped.
+  void clear();
+
+ private:
+  static constexpr std::uint64_t kMaxBytes = 1 << 20;
+
+  struct Entry {
+    v1::Request request;
+    OnReply on_reply;
+    std::uint64_t bytes;
+    TimePoint give_up_at = TimePoint::max();  // set by the first failure
+    TimePoint retry_at = {};
+  };
+  using Entries = std::list<Entry>;
+
+  void on_reply(Entries::iterator entry, v1::Reply& reply);
+
+  const WireServices& services_;
+  WireContext& context_;
+  Entries waiting_;
+  Entries sent_;
+  Entries failed_;  // by retry_at
+  std::uint64_t bytes_ = 0;
+};
+
+}  // namespace segue::router

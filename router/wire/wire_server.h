@@ -1,0 +1,69 @@
+#pragma once
+
+#include <map>
+#include <set>
+#include <unordered_map>
+#include <utility>
+
+#include "common/sockets/connection_guard.h"
+#include "router/wire/wire_protocol.h"
+
+namespace segue::router {
+
+/// Owns the connections of all wire protocols. Lets them take turns, runs their timers, and closes
+/// those that exceed the limits before login. Does no I/O, and is not thread-safe.
+class WireServer final : private ConnectionGuard::Host {
+ public:
+  explicit WireServer(const WireServices& services)
+      : services_(services), guard_({.login_timeout = services.config.timeouts.login}, *this) {}
+
+  const WireServices& services() const { return services_; }
+  void add_protocol(std::string_view name, std::unique_ptr<WireProtocol> protocol) {
+    protocols_.emplace(name, std::move(protocol));
+  }
+  const auto& protocols() const { return protocols_; }
+  /// Sets the number of file descriptors that connections may use.
+  void set_max_connections(std::size_t count) { guard_.set_max_connections(count); }
+  std::size_t connection_count() const { return connections_.size(); }
+
+  /// Requires that the protocol of a kOpened event has been added.
+  void on_event(tcp::SocketEvent& event);
+  void on_tick();
+  /// Resets the limit on the input that one loop iteration handles.
+  void begin_iteration() { handled_bytes_ = 0; }
+  /// Serves the connections that have work. Returns true if it may have used the session core,
+  /// which must then finish the loop iteration again.
+  bool end_iteration();
+  /// Returns true if the limit on input has postponed connections to the next loop iteration.
+  bool has_pending_work() const { return !runnable_.empty(); }
+
+ private:
+  using Id = ConnectionGuard::Id;
+  struct Entry {
+    std::unique_ptr<WireConnection> connection;
+    TimePoint timer = TimePoint::max();
+    bool logged_in = false;
+  };
+
+  std::unique_ptr<WireConnection> accept(std::string_view protocol, const tcp::SocketEvent& opened);
+  /// Replaces the connection with one of another protocol, which gets the same input.
+  void hand_over(Id id, std::string_view protocol);
+  bool serve_connections();
+  /// Replaces the connection's timer. TimePoint::max() cancels it.
+  void set_timer(Id id, TimePoint time);
+  std::uint64_t arrived_bytes(Id id) override;
+  std::uint64_t resident_bytes() override { return 0; }
+  void evict(Id id, std::string_view reason) override;
+
+  const WireServices services_;
+  std::map<std::string, std::unique_ptr<WireProtocol>, std::less<>> protocols_;
+  ConnectionGuard guard_;
+  std::set<Id> runnable_;
+  std::set<Id> waiting_;  // see WireConnection::Progress::waits
+  std::uint64_t handled_bytes_ = 0;
+  Id first_turn_ = 0;  // the connection at which the limit on input last stopped an iteration
+  std::set<std::pair<TimePoint, Id>> timers_;
+  std::unordered_map<Id, Entry> connections_;
+};
+
+}  // namespace segue::router
