@@ -150,24 +150,24 @@ phase_style() { step style scripts/lint.sh --style-only && step patches scripts/
 phase_model() { step model scripts/check_model.sh; }
 phase_model-soak() { step model-soak scripts/check_model.sh --soak; }
 phase_tidy() { step clang-tidy scripts/lint.sh; }
-phase_artifacts() { step 'build artifacts' scripts/release.sh && step artifacts deploy/release-test.sh; }
-phase_compose-ha() { step compose-ha deploy/compose-ha-test.sh; }
-phase_kubernetes() { step kubernetes deploy/kubernetes-test.sh; }
+phase_artifacts() { step 'build artifacts' scripts/release.sh && step artifacts tests/deploy/release-test.sh; }
+phase_compose-ha() { step compose-ha tests/deploy/compose-ha-test.sh; }
+phase_kubernetes() { step kubernetes tests/deploy/kubernetes-test.sh; }
 
 # Compiling inside the image is slow, so this phase reuses the release build. The compose-ha phase does compile there.
 phase_containers() {
   step 'build programs' build release segue_programs &&
-    SEGUE_BIN=build/release/bin step containers deploy/containers-test.sh
+    SEGUE_BIN=build/release/bin step containers tests/deploy/containers-test.sh
 }
 
 phase_package() {
   step 'build programs' build release segue_programs &&
-    step package deploy/package-test.sh build/release/bin
+    step package tests/deploy/package-test.sh build/release/bin
 }
 
 phase_cluster() {
   step 'build programs' build release segue_programs &&
-    step cluster deploy/cluster-test.sh build/release/bin
+    step cluster tests/deploy/cluster-test.sh build/release/bin
 }
 
 phase_release() {
@@ -191,7 +191,7 @@ phase_faults() {
   step 'build programs' build release segue_programs &&
     step faults tests/faults/run.py --rounds 200 --clusters "$jobs" &&
     SEGUE_SOAK=1 step 'MQTT faults' /usr/bin/python3 -B -m pytest -q -p no:cacheprovider \
-      tests/operations/test_mqtt_failures.py -k random_faults
+      tests/operations/protocols/test_mqtt_failures.py -k random_faults
 }
 
 phase_tenants() {
@@ -202,13 +202,13 @@ phase_tenants() {
 phase_mqtt() {
   step 'build programs' build release segue_programs &&
     SEGUE_SOAK=1 step mqtt /usr/bin/python3 -B -m pytest -q -p no:cacheprovider \
-      tests/operations/test_mqtt_differential.py
+      tests/operations/protocols/test_mqtt_differential.py
 }
 
 phase_upgrade() {
   step 'build programs' build release segue_programs &&
     step 'build ec17856e' scripts/build_commit.sh ec17856e &&
-    step upgrade /usr/bin/python3 -B -m pytest -q -p no:cacheprovider tests/operations/upgrade_from_ec17856e.py
+    step upgrade /usr/bin/python3 -B -m pytest -q -p no:cacheprovider tests/operations/clustering/upgrade_from_ec17856e.py
 }
 
 phase_endurance() {

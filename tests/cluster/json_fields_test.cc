@@ -1,5 +1,5 @@
 // Checks that `segue ... --json` prints exactly the fields listed in docs/reference/cli.md.
-// tests/operations/test_cli_json.py checks the objects that the CLI shares with the HTTP API.
+// tests/operations/cli/test_cli_json.py checks the objects that the CLI shares with the HTTP API.
 
 #include <gtest/gtest.h>
 

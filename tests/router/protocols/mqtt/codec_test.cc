@@ -1,5 +1,5 @@
 // The cases of the MQTT codec that a client cannot easily cause. See also
-// tests/operations/test_mqtt_packets.py.
+// tests/operations/protocols/test_mqtt_packets.py.
 #include <gtest/gtest.h>
 
 #include "router/protocols/mqtt/messages.h"

@@ -2,14 +2,14 @@
 # Runs the commands of docs/how-to/set-up-a-cluster.md, and those that restore such a cluster, exactly as the pages
 # show them. The machines are Debian 12 containers with systemd and sshd. Called by `./dev test cluster`.
 # With SEGUE_KEEP_MACHINES=1, a failed run leaves its containers running.
-# Usage: deploy/cluster-test.sh BIN_DIR [PART...], where the parts are new, convert and disaster.
+# Usage: tests/deploy/cluster-test.sh BIN_DIR [PART...], where the parts are new, convert and disaster.
 set -euo pipefail
-bin=$(realpath "${1:?usage: deploy/cluster-test.sh BIN_DIR [PART...]}")
+bin=$(realpath "${1:?usage: tests/deploy/cluster-test.sh BIN_DIR [PART...]}")
 parts=("${@:2}")
 [ ${#parts[@]} -gt 0 ] || parts=(new convert disaster)
 cd "$(dirname "$0")/.."
-# shellcheck source=deploy/test-lib.sh
-. deploy/test-lib.sh
+# shellcheck source=tests/deploy/test-lib.sh
+. tests/deploy/test-lib.sh
 
 readonly network=segue-cluster-$$
 readonly guide=docs/how-to/set-up-a-cluster.md

@@ -2,8 +2,8 @@
 # Installs and runs each file in build/dist on a fresh Debian 12. Called by `./dev test artifacts`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# shellcheck source=deploy/test-lib.sh
-. deploy/test-lib.sh
+# shellcheck source=tests/deploy/test-lib.sh
+. tests/deploy/test-lib.sh
 trap 'rm -rf "$work"' EXIT
 
 readonly dist=$PWD/build/dist
@@ -42,7 +42,7 @@ expect_output 'main' on localhost/segue-test-deb \
   "mkdir -p /usr/lib/debug; tar -C /usr/lib/debug -xf /dist/*-debug.tar.xz; $find_main | grep -v 'not defined'"
 
 say "the development package"
-deploy/dev-package-test.sh "$dist"
+tests/deploy/dev-package-test.sh "$dist"
 
 say "the wheel, without protoc"
 derive_image localhost/segue-test-python "$(apt_install python3-pip python3-zmq python3-protobuf)"
@@ -57,11 +57,11 @@ expect_output 'dist-info/LICENSE' /usr/bin/python3 -m zipfile --list "$dist"/*.w
 say "the image"
 gunzip --stdout "$dist"/*-image.tar.gz | quietly podman load
 export SEGUE_TEST_IMAGE=docker.io/library/segue:$version
-deploy/standalone-test.sh
+tests/deploy/standalone-test.sh
 
 say "the Helm chart"
 expect_output "^appVersion: $version$" tar -xOf "$dist/segue-$version.tgz" segue/Chart.yaml
-SEGUE_TEST_CHART=$dist/segue-$version.tgz deploy/kubernetes-test.sh
+SEGUE_TEST_CHART=$dist/segue-$version.tgz tests/deploy/kubernetes-test.sh
 
 say "the bill of materials"
 expect_output 'pkg:deb/debian/libzmq5@' /usr/bin/python3 -m json.tool "$dist"/*.cdx.json

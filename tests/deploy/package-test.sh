@@ -2,10 +2,10 @@
 # Installs the Debian package in a fresh Debian 12 container that runs systemd, and follows
 # docs/how-to/install-the-debian-package.md. Called by `./dev test package` with the programs' directory.
 set -euo pipefail
-bin=$(realpath "${1:?usage: deploy/package-test.sh BIN_DIR}")
+bin=$(realpath "${1:?usage: tests/deploy/package-test.sh BIN_DIR}")
 cd "$(dirname "$0")/.."
-# shellcheck source=deploy/test-lib.sh
-. deploy/test-lib.sh
+# shellcheck source=tests/deploy/test-lib.sh
+. tests/deploy/test-lib.sh
 
 readonly machine=segue-package-$$
 readonly config=/etc/segue/cluster.yaml

@@ -1,6 +1,6 @@
 """`segue cluster init`, `segue cluster install` and `segue doctor`, as far as they work without systemd.
 
-deploy/cluster-test.sh runs them on machines with systemd.
+tests/deploy/cluster-test.sh runs them on machines with systemd.
 """
 
 import json

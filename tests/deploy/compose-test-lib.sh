@@ -2,8 +2,8 @@
 # the long-running services in `services`.
 # shellcheck shell=bash
 
-# shellcheck source=deploy/test-lib.sh
-. deploy/test-lib.sh
+# shellcheck source=tests/deploy/test-lib.sh
+. tests/deploy/test-lib.sh
 
 readonly project=seguetest$$
 readonly secrets=/etc/segue/secrets

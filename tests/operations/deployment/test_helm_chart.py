@@ -1,4 +1,4 @@
-"""Renders the Helm chart, and runs its setup script with the real programs. deploy/kubernetes-test.sh installs it."""
+"""Renders the Helm chart, and runs its setup script with the real programs. tests/deploy/kubernetes-test.sh installs it."""
 
 import base64
 import json

@@ -4,8 +4,8 @@
 # was lost. Called by `./dev test compose-ha`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# shellcheck source=deploy/compose-test-lib.sh
-. deploy/compose-test-lib.sh
+# shellcheck source=tests/deploy/compose-test-lib.sh
+. tests/deploy/compose-test-lib.sh
 
 services=(e1 e2 e3 r1 r2 n1 n2 n3)
 readonly queues=(q{1..8})

@@ -4,8 +4,8 @@
 # Set SEGUE_TEST_CHART to test a chart archive instead of the checkout's chart.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# shellcheck source=deploy/test-lib.sh
-. deploy/test-lib.sh
+# shellcheck source=tests/deploy/test-lib.sh
+. tests/deploy/test-lib.sh
 
 readonly machine=segue-kubernetes-$$
 readonly chart_source=${SEGUE_TEST_CHART:-$PWD/deploy/helm/segue}
@@ -48,7 +48,7 @@ mounts+=(-v "$chart_source:$chart:ro")
 for program in "${programs[@]}"; do mounts+=(-v "$(realpath "$(type -P "$program")"):/usr/local/bin/$program:ro"); done
 quietly podman run --detach --name "$machine" --hostname machine --privileged --cgroupns private --network none \
   --pids-limit -1 --ulimit nofile=20000:20000 --ulimit nproc=4096:4096 --tmpfs /run --shm-size 512m "${mounts[@]}" \
-  localhost/segue-test-kubernetes /deploy/kubernetes-test-machine.sh
+  localhost/segue-test-kubernetes /tests/deploy/kubernetes-test-machine.sh
 eventually kubectl wait --for condition=Ready node/machine
 for name in "$image" localhost/segue-test-pause; do
   podman save --quiet "$name" | quietly podman exec -i "$machine" ctr --namespace k8s.io images import -

@@ -21,8 +21,8 @@ esac
 
 # shellcheck source=scripts/lib.sh
 . scripts/lib.sh
-# shellcheck source=deploy/compose-test-lib.sh
-. deploy/compose-test-lib.sh
+# shellcheck source=tests/deploy/compose-test-lib.sh
+. tests/deploy/compose-test-lib.sh
 
 readonly count=20000
 readonly config=/etc/segue/config/cluster.yaml
@@ -38,7 +38,7 @@ printf 'image: %s\n' "$(podman image inspect "$image" --format '{{.Size}}' | awk
 user=$(podman image inspect "$image" --format '{{.Config.User}}')
 [ "$user" = 10001 ] || fail "the image runs as '$user', not as 10001"
 
-SEGUE_TEST_IMAGE=$image deploy/standalone-test.sh
+SEGUE_TEST_IMAGE=$image tests/deploy/standalone-test.sh
 
 say "starting one router and three nodes"
 start_topology deploy/compose.yaml

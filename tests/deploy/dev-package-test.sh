@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Installs libsegue-dev on a fresh Debian 12, and builds and runs its examples: deploy/dev-package-test.sh DIRECTORY
-# DIRECTORY holds the packages libsegue-dev and segue. Called by deploy/release-test.sh.
+# Installs libsegue-dev on a fresh Debian 12, and builds and runs its examples: tests/deploy/dev-package-test.sh DIRECTORY
+# DIRECTORY holds the packages libsegue-dev and segue. Called by tests/deploy/release-test.sh.
 set -euo pipefail
 dist=$(realpath "$1")
 cd "$(dirname "$0")/.."
-# shellcheck source=deploy/test-lib.sh
-. deploy/test-lib.sh
+# shellcheck source=tests/deploy/test-lib.sh
+. tests/deploy/test-lib.sh
 trap 'rm -rf "$work"' EXIT
 readonly test_image=localhost/segue-test-dev
 

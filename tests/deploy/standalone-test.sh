@@ -2,8 +2,8 @@
 # Runs the image as a single container, and follows docs/how-to/run-in-a-container.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# shellcheck source=deploy/test-lib.sh
-. deploy/test-lib.sh
+# shellcheck source=tests/deploy/test-lib.sh
+. tests/deploy/test-lib.sh
 
 readonly name=segue-standalone-$$
 
