@@ -4,8 +4,8 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
 . scripts/lib.sh
-# shellcheck source=tests/deploy/test-lib.sh
-. tests/deploy/test-lib.sh
+# shellcheck source=scripts/podman.sh
+. scripts/podman.sh
 trap 'rm -rf "$work"' EXIT
 umask 022
 

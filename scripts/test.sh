@@ -16,7 +16,8 @@ Default phases:
   release     run every test in the release build
 
 Additional phases of .ci/run:
-  asan-smoke  run selected tests under AddressSanitizer and UndefinedBehaviorSanitizer
+  asan-smoke  run selected tests under AddressSanitizer and UndefinedBehaviorSanitizer, among them the tests of
+              AMQP 0-9-1, AMQP 1.0, MQTT and STOMP against a segue-server with these sanitizers
   containers  put the release build into the container image, and test it alone and in the compose topology
 
 Phases that the workflow runs beside .ci/run:
@@ -208,7 +209,8 @@ phase_mqtt() {
 phase_upgrade() {
   step 'build programs' build release segue_programs &&
     step 'build ec17856e' scripts/build_commit.sh ec17856e &&
-    step upgrade /usr/bin/python3 -B -m pytest -q -p no:cacheprovider tests/operations/clustering/upgrade_from_ec17856e.py
+    step upgrade /usr/bin/python3 -B -m pytest -q -p no:cacheprovider \
+      tests/operations/clustering/upgrade_from_ec17856e.py
 }
 
 phase_endurance() {
@@ -222,21 +224,29 @@ smoke_tests() {
   step "build $1" build "$2" segue_smoke_tests &&
     step "$1 tests" run_sanitized "$2" -R '^smoke/' -E AtAnyCall
 }
-phase_asan-smoke() { smoke_tests asan-smoke asan-smoke; }
 phase_tsan-smoke() { smoke_tests tsan-smoke tsan; }
+
+# The protocol tests use the CLI only as a tool, so they take it from the release build.
+phase_asan-smoke() {
+  smoke_tests asan-smoke asan-smoke &&
+    step 'build asan server' build asan-smoke segue-server &&
+    step 'build CLI' build release segue &&
+    SEGUE_TEST_CLI=$PWD/build/release/bin/segue step 'asan protocol tests' run_sanitized asan-smoke -R '^sanitized/'
+}
 
 # fuzz PRESET SECONDS
 fuzz() { step 'build fuzzers' build "$1" segue_fuzz && step fuzzing run_fuzzers "$@"; }
 phase_fuzz-smoke() { fuzz asan-smoke 5; }
 phase_fuzz() { fuzz asan "$fuzz_seconds"; }
 
-phase_asan() { step 'build asan' build asan && step 'asan tests' run_sanitized asan -E '^smoke/'; }
+phase_asan() { step 'build asan' build asan && step 'asan tests' run_sanitized asan -E '^(smoke|sanitized)/'; }
 
 phase_tsan() {
   # The node and router cores are single-threaded; the cluster tests cover their processes. The
   # excluded recovery sweeps are single-threaded too, and very slow under ThreadSanitizer.
   step 'build tsan' build tsan segue_{common,storage,client,cli,cluster}_tests &&
-    step 'tsan tests' run_sanitized tsan -R '^(common|storage|client|cli|cluster)/|^operations/test_(api|metrics)' \
+    step 'tsan tests' run_sanitized tsan \
+      -R '^(common|storage|client|cli|cluster)/|^operations/.*/test_(api|metrics)' \
       -E '/(WalRecovery|SegmentRecovery|SegmentGcCrash|RepairShardsInterrupted)'
 }
 

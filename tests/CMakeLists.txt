@@ -61,15 +61,30 @@ endforeach()
 target_compile_definitions(segue_guide_tests PRIVATE SEGUE_CXX="${CMAKE_CXX_COMPILER}"
   SEGUE_CXX_FLAGS="$<${sanitized}:-fsanitize=${SEGUE_SANITIZE}>")
 
-# These tests operate real processes from outside. Each file is one CTest test.
-file(GLOB operations_tests CONFIGURE_DEPENDS operations/test_*.py)
-foreach(file ${operations_tests})
-  get_filename_component(name ${file} NAME_WE)
-  add_test(NAME operations/${name} COMMAND /usr/bin/python3 -B -m pytest -q -p no:cacheprovider ${file})
-  set_tests_properties(operations/${name} PROPERTIES ENVIRONMENT SEGUE_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-endforeach()
+# segue_pytests(PREFIX PATTERN [MARKERS expression] [ENVIRONMENT NAME=value...])
+#
+# Adds the CTest test PREFIX/FOLDER/NAME for each file operations/FOLDER/NAME.py that matches PATTERN. MARKERS selects
+# among the tests in these files. A file of which it selects nothing counts as skipped.
+function(segue_pytests prefix pattern)
+  cmake_parse_arguments(arg "" "MARKERS" "ENVIRONMENT" ${ARGN})
+  list(APPEND arg_ENVIRONMENT SEGUE_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set(folder ${CMAKE_CURRENT_SOURCE_DIR}/operations)
+  file(GLOB files CONFIGURE_DEPENDS RELATIVE ${folder} ${folder}/${pattern})
+  foreach(file ${files})
+    string(REGEX REPLACE "\\.py$" "" name ${prefix}/${file})
+    add_test(NAME ${name}
+      COMMAND /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -m "${arg_MARKERS}" ${folder}/${file})
+    set_tests_properties(${name} PROPERTIES ENVIRONMENT "${arg_ENVIRONMENT}")
+    if(arg_MARKERS)
+      set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 5)
+    endif()
+  endforeach()
+endfunction()
+
+# These tests operate real processes from outside.
+segue_pytests(operations */test_*.py)
 # This test mostly waits for timeouts, so it starts first and overlaps with the others.
-set_tests_properties(operations/test_replication PROPERTIES COST 90)
+set_tests_properties(operations/clustering/test_replication PROPERTIES COST 90)
 
 # The semantics, crash and AMQP tests also run against segue-server, except those that need several nodes or routers,
 # or a router that outlives its node.
@@ -81,16 +96,10 @@ set(against_server TEST_PREFIX server/ NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST 
   PROPERTIES ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)
 gtest_discover_tests(segue_semantics_tests TEST_FILTER -${needs_separate_processes} ${against_server})
 gtest_discover_tests(segue_cluster_tests TEST_FILTER Crash.* ${against_server})
-list(FILTER operations_tests INCLUDE REGEX /test_amqp_)
-foreach(file ${operations_tests})
-  get_filename_component(name ${file} NAME_WE)
-  add_test(NAME server/${name}
-    COMMAND /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -m "not separate_processes" ${file})
-  set_tests_properties(server/${name} PROPERTIES
-    ENVIRONMENT "SEGUE_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};SEGUE_TEST_SINGLE_PROCESS=1")
-endforeach()
+segue_pytests(server protocols/test_amqp_*.py MARKERS "not separate_processes"
+  ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)
 
-# CI runs only the "smoke" selection under the sanitizers. `./dev soak` runs the rest.
+# CI runs only the selections "smoke" and "sanitized" under the sanitizers. `./dev soak` runs the rest.
 if(SEGUE_SANITIZE MATCHES "thread")
   # Code that shares data between threads.
   segue_tests(smoke LIBRARIES segue_embedded_queue segue_client segue_common
@@ -103,6 +112,8 @@ elseif(SEGUE_SANITIZE)
   segue_tests(smoke LIBRARIES segue_node_core segue_router_core
     SOURCES router/*hostile*.cc router/publish_model_test.cc node/*hostile*.cc node/*_property_test.cc
             storage/compactor_test.cc storage/file_disk_data_center_test.cc)
+  # The code that faces the network. See operations/README.md.
+  segue_pytests(sanitized protocols/test_*.py MARKERS sanitized ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)
 else()
   include(client/install/test.cmake)
   include(client/python/test.cmake)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from peers import WORKLOADS
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
 from cluster import BIN, SOURCE, Cluster, SingleProcess, running_cluster  # noqa: E402
 
 # The kind of broker, its replication factor and a workload. Lone messages matter most: they find the caches cold.

@@ -16,7 +16,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
 from cluster import BIN, SOURCE, Cluster, SingleProcess  # noqa: E402
 
 IDLE_SECONDS = 20

@@ -15,7 +15,7 @@ import threading
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
 from cluster import SOURCE, fetch, running_cluster  # noqa: E402
 
 INTERVAL = 5

@@ -23,7 +23,7 @@ import pika
 
 from costs import Costs
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
 from cluster import BIN, SOURCE, Cluster, SingleProcess, running_cluster  # noqa: E402
 from peers import listening_pids, program_path, version_of  # noqa: E402
 from ports import reserve_port  # noqa: E402

@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
-sys.path.append(str(SOURCE / "tests/operations"))
+sys.path.append(str(SOURCE / "tests/operations/support"))
 
 import servers  # noqa: E402
 from amqp_client import properties  # noqa: E402

@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 import peers_report
 from costs import Costs
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
 from cluster import BIN, SOURCE, Cluster, SingleProcess, running_cluster  # noqa: E402
 from ports import reserve_port  # noqa: E402
 from servers import RabbitMq, make_certificate, rabbitmq_version, server  # noqa: E402

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import pika
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
 from cluster import BIN, SOURCE, eventually  # noqa: E402
 from mqtt import segue_cluster, table  # noqa: E402
 from peers import SETUP_TIMEOUT, program_path, version_of  # noqa: E402

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pika
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
 from cluster import BIN, SOURCE, running_cluster  # noqa: E402
 from servers import rabbitmq, rabbitmq_version  # noqa: E402
 

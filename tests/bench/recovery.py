@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
-sys.path.append(str(SOURCE / "tests/operations"))
+sys.path.append(str(SOURCE / "tests/operations/support"))
 
 from pika import spec  # noqa: E402
 

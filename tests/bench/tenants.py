@@ -15,7 +15,7 @@ import time
 from pathlib import Path
 
 # First, because this folder has another module named monitoring.
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
 
 from pika import spec  # noqa: E402
 

@@ -7,10 +7,13 @@ from pathlib import Path
 import pytest
 
 SOURCE = Path(__file__).resolve().parents[2]
-sys.path += [str(SOURCE / "tests/operations"), str(SOURCE / "tests/bench")]
+sys.path += [str(SOURCE / "tests/operations/support"), str(SOURCE / "tests/bench")]
 
 import servers  # noqa: E402
 from cluster import running_cluster  # noqa: E402
+
+# The scenarios are tests, so their failed assertions should show the values.
+pytest.register_assert_rewrite(*(file.stem for file in SOURCE.glob("tests/operations/support/*_scenarios.py")))
 
 
 @pytest.fixture

@@ -6,11 +6,9 @@ import pytest
 
 import servers
 from amqp10_client import ACCEPTED, ULong, message
+from amqp10_scenarios import GUEST, LikeRabbitMq, Site
 from cluster import SOURCE, eventually, running_cluster
 from ports import reserve_port
-
-pytest.register_assert_rewrite("amqp10_scenarios")
-from amqp10_scenarios import GUEST, LikeRabbitMq, Site  # noqa: E402
 
 
 @pytest.fixture(scope="module")

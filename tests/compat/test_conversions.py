@@ -8,10 +8,10 @@ import pytest
 
 import servers
 from amqp10_client import Raw, Symbol, ULong, message
+from amqp10_conversion_scenarios import (ALL_PROPERTIES, BODIES, NESTED_VALUES, SIMPLE_VALUES, LikeRabbitMq, Site,
+                                         amqp10_map, typed)
 from cluster import SOURCE, eventually, fetch, running_cluster
 from ports import reserve_port
-from test_amqp10_messages import (ALL_PROPERTIES, BODIES, NESTED_VALUES, SIMPLE_VALUES, LikeRabbitMq, Site,
-                                  amqp10_map, typed)
 
 GUEST = ("guest", "guest")
 MESSAGES = 200

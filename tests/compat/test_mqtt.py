@@ -8,9 +8,9 @@ import pytest
 import servers
 from cluster import SOURCE, eventually, fetch, running_cluster
 from mqtt_client import Client
+from mqtt_conversion_scenarios import LikeRabbitMq, Site
 from mqtt_migration import BACKLOG, FILTERS, SESSIONS, check_moved_sessions
 from ports import reserve_port
-from test_mqtt_amqp import LikeRabbitMq, Site
 
 GUEST = ("guest", "guest")
 

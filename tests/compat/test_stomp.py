@@ -7,9 +7,9 @@ import pytest
 import servers
 from cluster import SOURCE, eventually
 from ports import reserve_port
+from stomp_error_scenarios import CASES, answer_to
 from stomp_fixtures import Site
-from test_stomp_errors import CASES, answer_to
-from test_stomp_messages import LikeRabbitMq
+from stomp_scenarios import LikeRabbitMq
 
 
 @pytest.fixture(scope="module")

@@ -7,7 +7,7 @@ set -euo pipefail
 bin=$(realpath "${1:?usage: tests/deploy/cluster-test.sh BIN_DIR [PART...]}")
 parts=("${@:2}")
 [ ${#parts[@]} -gt 0 ] || parts=(new convert disaster)
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # shellcheck source=tests/deploy/test-lib.sh
 . tests/deploy/test-lib.sh
 

@@ -3,7 +3,7 @@
 # node, an etcd member and a router, wipes a node and restarts the others. Checks that nothing confirmed
 # was lost. Called by `./dev test compose-ha`.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # shellcheck source=tests/deploy/compose-test-lib.sh
 . tests/deploy/compose-test-lib.sh
 

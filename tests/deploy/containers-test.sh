@@ -5,7 +5,7 @@
 # checks, the console and a backup. Called by `./dev containers`.
 # If SEGUE_BIN names a directory of built programs, the image uses them instead of compiling its own.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 case ${1:-} in
   '') ;;
@@ -19,8 +19,6 @@ case ${1:-} in
     ;;
 esac
 
-# shellcheck source=scripts/lib.sh
-. scripts/lib.sh
 # shellcheck source=tests/deploy/compose-test-lib.sh
 . tests/deploy/compose-test-lib.sh
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Installs libsegue-dev on a fresh Debian 12, and builds and runs its examples: tests/deploy/dev-package-test.sh DIRECTORY
-# DIRECTORY holds the packages libsegue-dev and segue. Called by tests/deploy/release-test.sh.
+# Installs libsegue-dev on a fresh Debian 12, and builds and runs its examples. Called by release-test.sh.
+# Usage: tests/deploy/dev-package-test.sh DIRECTORY, where DIRECTORY holds the packages libsegue-dev and segue.
 set -euo pipefail
 dist=$(realpath "$1")
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # shellcheck source=tests/deploy/test-lib.sh
 . tests/deploy/test-lib.sh
 trap 'rm -rf "$work"' EXIT

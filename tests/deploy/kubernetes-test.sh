@@ -3,7 +3,7 @@
 # docs/how-to/run-on-kubernetes.md while a client publishes. Called by `./dev test kubernetes`.
 # Set SEGUE_TEST_CHART to test a chart archive instead of the checkout's chart.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # shellcheck source=tests/deploy/test-lib.sh
 . tests/deploy/test-lib.sh
 
@@ -44,7 +44,7 @@ derive_image localhost/segue-test-kubernetes 'RUN apt-get update && apt-get inst
 
 say "starting Kubernetes"
 mounts=(-v /var/lib/containerd -v /var/lib/kubelet -v /volumes -v "$PWD/deploy:/deploy:ro" -v "$work:/test")
-mounts+=(-v "$chart_source:$chart:ro")
+mounts+=(-v "$PWD/tests/deploy:/tests/deploy:ro" -v "$chart_source:$chart:ro")
 for program in "${programs[@]}"; do mounts+=(-v "$(realpath "$(type -P "$program")"):/usr/local/bin/$program:ro"); done
 quietly podman run --detach --name "$machine" --hostname machine --privileged --cgroupns private --network none \
   --pids-limit -1 --ulimit nofile=20000:20000 --ulimit nproc=4096:4096 --tmpfs /run --shm-size 512m "${mounts[@]}" \

@@ -3,7 +3,7 @@
 # docs/how-to/install-the-debian-package.md. Called by `./dev test package` with the programs' directory.
 set -euo pipefail
 bin=$(realpath "${1:?usage: tests/deploy/package-test.sh BIN_DIR}")
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # shellcheck source=tests/deploy/test-lib.sh
 . tests/deploy/test-lib.sh
 

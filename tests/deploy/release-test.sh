@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs and runs each file in build/dist on a fresh Debian 12. Called by `./dev test artifacts`.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # shellcheck source=tests/deploy/test-lib.sh
 . tests/deploy/test-lib.sh
 trap 'rm -rf "$work"' EXIT

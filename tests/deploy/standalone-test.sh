@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the image as a single container, and follows docs/how-to/run-in-a-container.md.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # shellcheck source=tests/deploy/test-lib.sh
 . tests/deploy/test-lib.sh
 

@@ -1,20 +1,14 @@
 # Functions shared by the deployment tests. Source this file from the repository root.
-#
-# The tests run on podman, as root, without a registry: the base image is made with debootstrap under
-# the name that the Dockerfile's FROM uses.
 # shellcheck shell=bash
 
-readonly base_image=docker.io/library/debian:bookworm-slim
+# shellcheck source=scripts/lib.sh
+. scripts/lib.sh
+# shellcheck source=scripts/podman.sh
+. scripts/podman.sh
+
 # Set SEGUE_TEST_IMAGE to test an existing image instead of building one.
 readonly image=${SEGUE_TEST_IMAGE:-localhost/segue:latest}
-work=$(mktemp -d)
 amqp=()
-
-say() { printf '== %s\n' "$*"; }
-fail() { printf 'FAILED: %s\n' "$*" >&2; exit 1; }
-
-# quietly COMMAND...: runs the command, and prints its output only if it fails.
-quietly() { "$@" >"$work/quiet.log" 2>&1 || { tail -n 40 "$work/quiet.log" >&2; fail "$*"; }; }
 
 # eventually COMMAND...: repeats the command until it succeeds, for up to five minutes.
 eventually() {
@@ -62,52 +56,6 @@ require_conda_programs() {
   quietly micromamba create --yes --prefix "$PWD/build/$1" --channel conda-forge "${@:3}"
 }
 
-# Installs podman and creates the base image, if they are missing.
-prepare_podman() {
-  [ "$(id -u)" -eq 0 ] || fail "this command runs containers as root; run it with sudo"
-  # These settings let podman run on hosts without systemd or journald.
-  if [ -z "${CONTAINERS_CONF:-}" ]; then
-    cat >"$work/containers.conf" <<'CONF'
-[containers]
-default_ulimits = ["nofile=1024:1024", "nproc=1000:1000"]
-log_driver = "k8s-file"
-[engine]
-runtime = "runc"
-cgroup_manager = "cgroupfs"
-events_logger = "file"
-CONF
-    export CONTAINERS_CONF=$work/containers.conf
-  fi
-
-  local program packages=()
-  for program in podman podman-compose runc debootstrap iptables; do
-    command -v "$program" >/dev/null || packages+=("$program")
-  done
-  for program in netavark aardvark-dns; do
-    [ -x "/usr/lib/podman/$program" ] || packages+=("$program")
-  done
-  if [ ${#packages[@]} -gt 0 ]; then
-    say "installing ${packages[*]}"
-    apt-get update -q >/dev/null 2>&1 || true
-    DEBIAN_FRONTEND=noninteractive quietly apt-get install -y -q --no-install-recommends "${packages[@]}"
-  fi
-
-  podman image exists "$base_image" && return
-  say "creating the base image with debootstrap"
-  quietly debootstrap --variant=minbase bookworm "$work/base"
-  rm -f "$work"/base/{etc/{hostname,resolv.conf},var/cache/apt/archives/*.deb,var/log/bootstrap.log}
-  tar -C "$work/base" -c . | podman import - "$base_image" >/dev/null
-  rm -rf "$work/base"
-}
-
-# Builds with the host's APT download settings, which stay out of the image. Only Docker's format keeps
-# the health check.
-podman_build() {
-  apt-config dump | grep '^Acquire::' | grep -v 'Languages\|GzipIndexes' >"$work/apt.conf" || true
-  quietly podman build --isolation=chroot --network=host --format docker \
-    --volume "$work/apt.conf:/etc/apt/apt.conf.d/90host:ro" "$@"
-}
-
 # Builds deploy/Dockerfile as $image, with the host's compiler cache.
 build_image() {
   [ -z "${SEGUE_TEST_IMAGE:-}" ] || return 0
@@ -120,14 +68,6 @@ build_image() {
     [ -z "${LANG:-}" ] || cache+=(--build-arg "LANG=$LANG")
   fi
   podman_build "${cache[@]}" -t "$image" -f deploy/Dockerfile .
-}
-
-# assemble_image DIRECTORY OPTION...: builds deploy/Dockerfile with the programs in DIRECTORY, which replace the
-# stage that compiles them. Passes the options to `podman build`. Requires scripts/lib.sh.
-assemble_image() {
-  install -D -t "$work/stage/out" --strip "$1"/{segue,segue-node,segue-router,segue-server}
-  copy_licenses "$work/stage/licenses"
-  podman_build --build-context "build=$work/stage" "${@:2}" -f deploy/Dockerfile .
 }
 
 # apt_install PACKAGE...: prints a Dockerfile instruction for derive_image.

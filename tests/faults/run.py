@@ -84,7 +84,7 @@ def main():
         subprocess.run([sys.executable, "-m", "pip", "--quiet", "--no-cache-dir", "install", "--no-build-isolation",
                         "--no-index", "--root-user-action=ignore", "--no-deps", "--target", client,
                         HERE.parents[1] / "client/python"], check=True)
-        environment = os.environ | {"PYTHONPATH": f"{client}:{HERE.parent / 'operations'}",
+        environment = os.environ | {"PYTHONPATH": f"{client}:{HERE.parent / 'operations/support'}",
                                     "PATH": os.environ["PATH"] + ":/usr/sbin"}
         trials = list(pool.map(
             lambda i: run_trial(output / f"seed-{options.seed + i}", environment, seed=options.seed + i,

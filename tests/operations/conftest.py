@@ -1,17 +1,12 @@
 """Fixtures for tests that operate a real cluster from outside."""
 
-import os
-
 import pytest
 
 from amqp_client import Connection
-from cluster import Cluster, SingleProcess
+from cluster import DEFAULT_KIND, SOURCE
 
-DEFAULT_KIND = SingleProcess if os.environ.get("SEGUE_TEST_SINGLE_PROCESS") == "1" else Cluster
-
-
-def pytest_configure(config):
-    config.addinivalue_line("markers", "separate_processes: needs several nodes, or a router that outlives its node")
+# The scenarios are tests, so their failed assertions should show the values.
+pytest.register_assert_rewrite(*(file.stem for file in SOURCE.glob("tests/operations/support/*_scenarios.py")))
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "operations"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "operations/support"))
 from python_cluster import PACKAGE, Proxy, tcp_cluster  # noqa: E402
 
 INSTALLED = tempfile.TemporaryDirectory(prefix="segue-python-")

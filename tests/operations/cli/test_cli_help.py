@@ -4,11 +4,10 @@ import gzip
 import re
 import shutil
 import subprocess
-from pathlib import Path
 
 import pytest
 
-from cluster import BIN, TIMEOUT
+from cluster import BIN, SOURCE, TIMEOUT
 
 
 def segue(*arguments):
@@ -64,7 +63,7 @@ def test_a_renamed_option_keeps_its_old_name(commands, name, old_name, value):
 
 @pytest.mark.skipif(not shutil.which("help2man"), reason="only a release needs help2man")
 def test_every_command_has_a_man_page(tmp_path):
-    subprocess.run([Path(__file__).parents[2] / "scripts/manuals.sh", BIN, tmp_path], check=True, timeout=5 * TIMEOUT)
+    subprocess.run([SOURCE / "scripts/manuals.sh", BIN, tmp_path], check=True, timeout=5 * TIMEOUT)
     pages = {path.name.removesuffix(".1.gz"): gzip.decompress(path.read_bytes()).decode()
              for path in (tmp_path / "man/man1").iterdir()}
     programs = ["segue", "segue-node", "segue-router", "segue-server"]

@@ -6,7 +6,7 @@ import re
 import jsonschema
 
 from cluster import SOURCE, eventually
-from test_openapi import COMPONENTS
+from openapi import COMPONENTS
 
 REFERENCE = (SOURCE / "docs/reference/cli.md").read_text()
 # These can change between two requests to an idle cluster.

@@ -14,8 +14,9 @@ from pika import spec
 
 from amqp_client import Connection
 from cluster import eventually
+from cluster_helpers import outcome
 from monitoring import Scrape, request, wait_for
-from test_replication_commands import outcome, wait_until_healthy
+from test_replication_commands import wait_until_healthy
 
 
 class Relay:

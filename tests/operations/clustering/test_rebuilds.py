@@ -3,8 +3,9 @@
 import shutil
 
 from cluster import eventually
+from cluster_helpers import outcome
 from monitoring import request
-from test_replication_commands import LINES, fill_queue, outcome, refusal, status, wait_until_healthy
+from test_replication_commands import LINES, fill_queue, refusal, status, wait_until_healthy
 
 
 def test_an_interrupted_rebuild_shows_its_progress_and_continues(make_cluster):

@@ -3,18 +3,11 @@
 import json
 import re
 import shutil
-import subprocess
 
 from cluster import eventually
+from cluster_helpers import outcome
 
 LINES = "".join(f"message {number}\n" for number in range(100))
-
-
-def outcome(cluster, *arguments):
-    """Runs the `segue` command, and returns its exit code and all that it printed."""
-    process = cluster.spawn(*arguments, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    output = process.communicate(timeout=90)[0]
-    return process.returncode, output
 
 
 def refusal(cluster, *arguments):

@@ -4,7 +4,8 @@ import json
 import shutil
 
 from cluster import eventually, fetch
-from test_replication_commands import LINES, fill_queue, outcome, refusal, wait_until_healthy
+from cluster_helpers import outcome
+from test_replication_commands import LINES, fill_queue, refusal, wait_until_healthy
 
 NODES = ["n1", "n2", "n3"]
 EMPTY = "no running node has any data"

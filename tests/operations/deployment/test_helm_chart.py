@@ -1,4 +1,7 @@
-"""Renders the Helm chart, and runs its setup script with the real programs. tests/deploy/kubernetes-test.sh installs it."""
+"""Renders the Helm chart, and runs its setup script with the real programs.
+
+tests/deploy/kubernetes-test.sh installs the chart.
+"""
 
 import base64
 import json

@@ -1,4 +1,7 @@
-"""Runs the container's start script and configuration without a container. tests/deploy/standalone-test.sh tests the image."""
+"""Runs the container's start script and configuration without a container.
+
+tests/deploy/standalone-test.sh tests the image.
+"""
 
 import contextlib
 import json

@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 from collections import Counter
+from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
@@ -169,7 +170,8 @@ def test_an_alert_uses_exported_series_and_links_to_the_runbook(prometheus, aler
 def test_every_alert_is_loaded_and_has_a_passing_unit_test(prometheus):
     names = {alert["alert"] for alert in ALERTS}
     assert {rule["name"] for rule in prometheus.get("rules")["groups"][0]["rules"]} == names
-    tests = yaml.safe_load((MONITORING / "alerts.test.yaml").read_text())["tests"]
+    unit_tests = Path(__file__).with_name("alerts.test.yaml")
+    tests = yaml.safe_load(unit_tests.read_text())["tests"]
     assert names == {case["alertname"] for test in tests for case in test["alert_rule_test"]
                      if "exp_alerts" in case}
-    promtool("test", "rules", "alerts.test.yaml")
+    promtool("test", "rules", unit_tests)

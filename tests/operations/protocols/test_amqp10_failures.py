@@ -9,9 +9,9 @@ from amqp10_client import ACCEPTED, SETTLED, Connection, Described, Symbol, mess
 from amqp10_fixtures import (bodies, declare, open_session, publish, round_trip, take,  # noqa: F401 (a fixture)
                              wait_for_counts)
 from cluster import eventually, running_cluster
+from cluster_helpers import heal
 from queue_helpers import FAULTS, interrupt, status
-from test_full_disk import on_disks  # noqa: F401 (a fixture)
-from test_mqtt_failures import heal
+from small_disks import on_disks  # noqa: F401 (a fixture)
 
 OFFSET_SPEC = Symbol("rabbitmq:stream-offset-spec")
 

@@ -5,10 +5,8 @@ import contextlib
 import pytest
 
 from amqp10_client import ACCEPTED, message
+from amqp10_scenarios import LikeRabbitMq, Site
 from cluster import running_cluster
-
-pytest.register_assert_rewrite("amqp10_scenarios")
-from amqp10_scenarios import LikeRabbitMq, Site  # noqa: E402
 
 
 @pytest.fixture(scope="module")

@@ -11,12 +11,12 @@ import uuid
 import pytest
 
 from cluster import eventually, running_cluster
+from cluster_helpers import back_up_online, heal
 from mqtt_client import (CONNACK, PUBCOMP, PUBREC, PUBREL, V3, V5, Client, Closed, Will, connect_packet,
                          disconnect_packet, publish_packet)
 from mqtt_exactly_once import run_with_faults
 from queue_helpers import interrupt, status
-from test_backups import back_up_online
-from test_full_disk import on_disks  # noqa: F401 (a fixture)
+from small_disks import on_disks  # noqa: F401 (a fixture)
 
 SESSION_TAKEN_OVER, SHUTTING_DOWN = 0x8E, 0x8B
 SOAK = os.environ.get("SEGUE_SOAK") == "1"
@@ -44,13 +44,6 @@ def broker(single_copies):
 def name():
     """A client id and topic that no other test uses."""
     return uuid.uuid4().hex[:12]
-
-
-def heal(cluster):
-    for entry in cluster.config["nodes"] + cluster.config["routers"]:
-        cluster.resume(entry["id"]) if entry["id"] in cluster.processes else cluster.start(entry["id"])
-    cluster.wait_until_connected()
-    cluster.wait_until_in_sync() if cluster.etcd else cluster.wait_for_shards(lambda shard: shard["available"])
 
 
 def connect(cluster, client_id=None, router="r1", **arguments):

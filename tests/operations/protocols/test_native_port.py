@@ -7,12 +7,12 @@ import subprocess
 import pytest
 import zmq
 
-from cluster import BIN, TIMEOUT, eventually
+from cluster import CLI, TIMEOUT, eventually
 
 
 @pytest.fixture
 def key(tmp_path):
-    subprocess.run([BIN / "segue", "keygen", tmp_path / "key"], check=True, capture_output=True)
+    subprocess.run([CLI, "keygen", tmp_path / "key"], check=True, capture_output=True)
     return tmp_path / "key"
 
 

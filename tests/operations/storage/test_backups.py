@@ -7,7 +7,8 @@ import subprocess
 
 import pytest
 
-from cluster import TIMEOUT, eventually
+from cluster import TIMEOUT
+from cluster_helpers import back_up_online
 
 pytestmark = pytest.mark.separate_processes
 
@@ -15,15 +16,6 @@ pytestmark = pytest.mark.separate_processes
 def stop(cluster):
     for name in list(cluster.processes):
         cluster.kill(name)
-
-
-def back_up_online(cluster, target):
-    """Repeats the backup until it succeeds, because it fails if the replicas change meanwhile."""
-    def attempt():
-        shutil.rmtree(target, ignore_errors=True)
-        return cluster.spawn("backup", "--online", target).wait(timeout=TIMEOUT) == 0
-
-    eventually(attempt)
 
 
 def backup_ids(output):

@@ -8,34 +8,12 @@ from pika import spec
 
 from build_settings import SANITIZED
 from cluster import eventually
+from cluster_helpers import outcome
 from queue_helpers import open_channel
+from small_disks import on_disks  # noqa: F401 (a fixture)
 from tenant_checks import memory_mib
-from test_replication_commands import outcome
 
-STORAGE = {"free_disk_limit": "16MiB", "checkpoint_wal_bytes": "4MiB"}
 BODY = bytes(256 << 10)
-
-
-@pytest.fixture
-def on_disks(make_cluster):
-    """Returns a function that starts a cluster whose nodes have disks of the given sizes in MiB."""
-    mounted = []
-
-    def make(*sizes, settings=None, **options):
-        settings = {"shards": 3, "storage": STORAGE} | (settings or {})
-        cluster = make_cluster(start=False, nodes=len(sizes), settings=settings, **options)
-        for number, size in enumerate(sizes, 1):
-            directory = cluster.data_dir(f"n{number}")
-            directory.mkdir(parents=True)
-            if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}m,mode=700", "segue", directory]).returncode:
-                pytest.skip("cannot mount a tmpfs")
-            mounted.append(directory)
-        cluster.start_all()
-        return cluster
-
-    yield make
-    for directory in mounted:
-        subprocess.run(["umount", "--lazy", directory], check=True)
 
 
 def confirming_channel(cluster):

@@ -7,9 +7,11 @@ Run it once for a release that changes a format. Never replace the archive of an
 import json
 import subprocess
 import sys
+from pathlib import Path
 
-from cluster import eventually, running_cluster
-from queue_helpers import publish
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+from cluster import eventually, running_cluster  # noqa: E402
+from queue_helpers import publish  # noqa: E402
 
 BY_ID = ["x-key-source=correlation-id"]
 QUEUES = {"plain": [], "stream": ["x-queue-type=stream"], "priority": ["x-max-priority=5"],

@@ -20,8 +20,9 @@ from etcd import Etcd
 from ports import reserve_port
 from processes import pause_process
 
-SOURCE = Path(__file__).resolve().parents[2]
+SOURCE = Path(__file__).resolve().parents[3]
 BIN = Path(os.environ.get("SEGUE_BIN", SOURCE / "build/release/bin"))
+CLI = Path(os.environ.get("SEGUE_TEST_CLI", BIN / "segue"))  # for a build that has only segue-server
 TIMEOUT = 60
 MQTT_LISTENERS = ("mqtt", "mqtts", "web_mqtt", "web_mqtts")  # TCP, TLS, WebSocket, and WebSocket with TLS
 STOMP_LISTENERS = ("stomp", "stomps", "web_stomp", "web_stomps")
@@ -291,7 +292,7 @@ class Cluster:
             environment["SEGUE_USER"], environment["SEGUE_PASSWORD"] = self.login
         options = {"stdout": subprocess.DEVNULL, "text": True} | options
         self.clients.append(
-            subprocess.Popen([BIN / "segue", *map(str, arguments)], env=environment, **options))
+            subprocess.Popen([CLI, *map(str, arguments)], env=environment, **options))
         return self.clients[-1]
 
     def segue(self, *arguments, stdin="", code=0):
@@ -339,8 +340,11 @@ class SingleProcess(Cluster):
         return super().wait_for_log("r1", pattern)
 
 
+DEFAULT_KIND = SingleProcess if os.environ.get("SEGUE_TEST_SINGLE_PROCESS") == "1" else Cluster
+
+
 @contextlib.contextmanager
-def running_cluster(parent=None, kind=Cluster, **options):
+def running_cluster(parent=None, kind=DEFAULT_KIND, **options):
     """Runs a Cluster, or another `kind` of it, in a temporary directory below `parent`. Prints the logs on failure."""
     with tempfile.TemporaryDirectory(prefix="segue-cluster-", dir=parent) as directory:
         with contextlib.closing(kind(Path(directory).absolute() / "cluster", **options)) as cluster:

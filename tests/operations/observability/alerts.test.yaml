@@ -1,6 +1,6 @@
 # Run with: promtool test rules alerts.test.yaml
 # Each test checks that an alert is silent at first, and then fires for exactly the right series.
-rule_files: [alerts.yaml]
+rule_files: [../../../deploy/monitoring/alerts.yaml]
 evaluation_interval: 1m
 tests:
   - interval: 1m
