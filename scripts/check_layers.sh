@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks that no source file includes a header from a higher layer.
+# Checks that no source file includes a header from a higher layer, and that the console has no import cycle.
 #
 # A top-level folder may include the folders listed in `dependencies`. Its CMakeLists.txt lists its own subfolders as
 # `layers`, and each of them may include itself and the ones before it. The files directly in the top-level folder
@@ -51,4 +51,10 @@ for top in "${!dependencies[@]}"; do
       }
       END { exit failed }' >&2 || failed=1
 done
+
+# tsort reads pairs of a script and its import, and prints the members of any cycle.
+if ! (cd router/console && grep -o "'\./[^']*\.js'" -- *.js) | sed "s|:'\./| |; s|'$||" | tsort >/dev/null; then
+  echo 'router/console: these scripts import each other; move what they share to a script of its own' >&2
+  failed=1
+fi
 exit "$failed"

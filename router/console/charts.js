@@ -2,11 +2,11 @@
 
 import {h} from './dom.js';
 import {eventTable} from './events.js';
-import {bytes, clock, compact, count, dateTime, plural, rate, rateOf} from './format.js';
+import {bytes, clock, compact, count, dateTime, plural, rate} from './format.js';
+import {LIVE_MS} from './samples.js';
 import {card, muted} from './widgets.js';
 
 const MINUTE_MS = 60000;
-const LIVE_MS = 10 * MINUTE_MS;
 const GAP_MS = 20000; // Samples further apart, as during an outage, are not joined.
 const PERIODS = [['10 minutes', LIVE_MS], ['2 hours', 120 * MINUTE_MS],
   ['24 hours', 1440 * MINUTE_MS]];
@@ -34,26 +34,6 @@ export const RESOURCES = [
 ];
 
 let period = LIVE_MS; // The choice carries over to the next page.
-
-/** The statistics of a queue, a node or the cluster that this tab has polled recently. */
-export class LiveSamples {
-  samples = [];
-
-  add(object) {
-    const time = Date.now();
-    this.samples = this.samples.filter((sample) => sample.time > time - LIVE_MS);
-    this.samples.push({
-      time,
-      ready: object.messages_ready,
-      unacked: object.messages_unacknowledged,
-      deliver_rate: rateOf(object, 'deliver_get'),
-      ...Object.fromEntries(['publish', 'ack', 'redeliver', 'reject', 'discard']
-        .map((counter) => [`${counter}_rate`, rateOf(object, counter)])),
-      memory_bytes: object.mem_used,
-      disk_free_bytes: object.disk_free,
-    });
-  }
-}
 
 /** Joins the stored points with the live samples, which are finer and more recent. */
 function merge({points, step_ms: step}, live) {

@@ -1,11 +1,12 @@
 // The page of one node.
 
 import {path, put, remove} from './api.js';
-import {LiveSamples, RESOURCES, historyCharts} from './charts.js';
+import {RESOURCES, historyCharts} from './charts.js';
 import {nodeState} from './cluster.js';
 import {act, openForm} from './dialog.js';
 import {h} from './dom.js';
 import {bytes, count, duration, plural} from './format.js';
+import {LiveSamples} from './samples.js';
 import {session} from './session.js';
 import {button, header, loaded, tile} from './widgets.js';
 

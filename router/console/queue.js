@@ -3,13 +3,14 @@
 import {path, post, put, remove} from './api.js';
 import {CAUSES} from './attention.js';
 import {bindingsCard} from './bindings.js';
-import {LiveSamples, historyCharts} from './charts.js';
+import {historyCharts} from './charts.js';
 import {consumerList, publishersCard} from './connections.js';
 import {confirmDelete, input, openForm} from './dialog.js';
 import {h} from './dom.js';
 import {bytes, count, plural, rate, rateOf} from './format.js';
 import {messagesCard, publish} from './messages.js';
 import {oldestAge} from './queues.js';
+import {LiveSamples} from './samples.js';
 import {segmentsCard} from './segments.js';
 import {rightsIn} from './session.js';
 import {number, table, text} from './table.js';

@@ -1,7 +1,7 @@
 // What every page knows: the user, the virtual hosts, and the cluster's overview.
 
 import {path} from './api.js';
-import {LiveSamples} from './charts.js';
+import {LiveSamples} from './samples.js';
 
 export const session = {
   user: null, // the answer of /api/whoami; the name is empty while the cluster has no users
