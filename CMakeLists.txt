@@ -11,6 +11,19 @@ set(SEGUE_SANITIZE "" CACHE STRING "Sanitizers, as for -fsanitize=")
 option(CMAKE_UNITY_BUILD "Compile source files in batches" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 64 CACHE STRING "Source files per batch")
 
+# A large batch needs so much memory that one compiler per core can exhaust it. The pool limits only Ninja's compile
+# jobs, and never raises them above its -j option.
+set(SEGUE_COMPILE_JOBS "" CACHE STRING "The most large batches to compile at once; by default, as many as fit into memory")
+if(CMAKE_UNITY_BUILD AND CMAKE_UNITY_BUILD_BATCH_SIZE GREATER 8)
+  if(NOT SEGUE_COMPILE_JOBS)
+    include(scripts/cmake/compile_jobs.cmake)
+    segue_compile_jobs(SEGUE_COMPILE_JOBS)
+  endif()
+  message(STATUS "Parallel compile jobs: at most ${SEGUE_COMPILE_JOBS} (SEGUE_COMPILE_JOBS)")
+  set_property(GLOBAL APPEND PROPERTY JOB_POOLS large_units=${SEGUE_COMPILE_JOBS})
+  set(CMAKE_JOB_POOL_COMPILE large_units)
+endif()
+
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
