@@ -47,7 +47,7 @@ Other phases:
   kubernetes  install the Helm chart in a one-machine Kubernetes cluster; `artifacts` does so with the release's chart
 
 Options:
-  --only REGEX      run only the tests whose names match, for example 'storage/Wal'
+  --only REGEX      run only the tests or fuzz targets whose names match, for example 'storage/Wal' or 'fuzz/mqtt'
   --fuzz-seconds N  time per target in the fuzz phase (default 60)
   --minutes N       length of the endurance phase (default 120)
   --no-skips        fail if a release test is skipped, for example because it needs root
@@ -131,20 +131,28 @@ run_release() {
 
 # fuzz_target NAME PRESET SECONDS: inputs that reach new code are kept in build/<preset>/corpus for the next run.
 fuzz_target() {
-  local name=$1 dir=build/$2
+  local name=$1 dir=build/$2 log=build/$2/$1_fuzz.log
+  local options=(-max_total_time="$3" -timeout=10 -rss_limit_mb=2048 -verbosity=0 -print_final_stats=1)
+  # In libFuzzer 14, the entropic schedule takes time quadratic in the code that an input covers. For a whole router,
+  # that is about half a second per input. Naming each newly covered function is slow too.
+  options+=(-entropic=0 -print_funcs=0)
+  [[ $name != *_connection ]] || options+=(-dict=tests/fuzz/connection.dict)
   mkdir -p "$dir/corpus/$name" "$dir/artifacts"
-  "$dir/bin/${name}_fuzz" -max_total_time="$3" -timeout=10 -rss_limit_mb=2048 -verbosity=0 \
-    -artifact_prefix="$dir/artifacts/$name-" "$dir/corpus/$name" "tests/fuzz/corpus/$name" \
-    >"$dir/${name}_fuzz.log" 2>&1 && return
-  tail -n 60 "$dir/${name}_fuzz.log" >&2
-  echo "fuzz target $name FAILED; the input is in $dir/artifacts" >&2
-  return 1
+  if ! "$dir/bin/${name}_fuzz" "${options[@]}" -artifact_prefix="$dir/artifacts/$name-" \
+    "$dir/corpus/$name" "tests/fuzz/corpus/$name" >"$log" 2>&1; then
+    tail -n 60 "$log" >&2
+    echo "fuzz target $name FAILED; the input is in $dir/artifacts" >&2
+    return 1
+  fi
+  awk -v name="$name" '
+    /^stat::number_of_executed_units:/ { inputs = $2 }
+    /^stat::average_exec_per_sec:/ { printf "%-20s %10d inputs %8d per second\n", name, inputs, $2 }' "$log"
 }
 
-# run_fuzzers PRESET SECONDS
+# run_fuzzers PRESET SECONDS NAME...
 run_fuzzers() {
   export -f fuzz_target
-  basename -s _fuzz.cc tests/fuzz/*_fuzz.cc | xargs -P "$jobs" -I{} bash -c "fuzz_target {} $1 $2"
+  printf '%s\n' "${@:3}" | xargs -P "$jobs" -I{} bash -c "fuzz_target {} $1 $2"
 }
 
 phase_style() { step style scripts/lint.sh --style-only && step patches scripts/planted_bugs.sh --check; }
@@ -234,8 +242,16 @@ phase_asan-smoke() {
     SEGUE_TEST_CLI=$PWD/build/release/bin/segue step 'asan protocol tests' run_sanitized asan-smoke -R '^sanitized/'
 }
 
-# fuzz PRESET SECONDS
-fuzz() { step 'build fuzzers' build "$1" segue_fuzz && step fuzzing run_fuzzers "$@"; }
+# fuzz PRESET SECONDS: --only matches "fuzz/NAME", which is also the name of the target's replay test.
+fuzz() {
+  local names
+  mapfile -t names < <(basename -s _fuzz.cc tests/fuzz/*_fuzz.cc | sed 's|^|fuzz/|' | grep -E -- "$only" | cut -d/ -f2)
+  if [ ${#names[@]} -eq 0 ]; then
+    say "no fuzz target matches '$only'"
+    return 1
+  fi
+  step 'build fuzzers' build "$1" "${names[@]/%/_fuzz}" && step fuzzing run_fuzzers "$1" "$2" "${names[@]}"
+}
 phase_fuzz-smoke() { fuzz asan-smoke 5; }
 phase_fuzz() { fuzz asan "$fuzz_seconds"; }
 
