@@ -83,8 +83,9 @@ endfunction()
 
 # These tests operate real processes from outside.
 segue_pytests(operations */test_*.py)
-# This test mostly waits for timeouts, so it starts first and overlaps with the others.
-set_tests_properties(operations/clustering/test_replication PROPERTIES COST 90)
+# These tests mostly wait for timeouts, so they start first and overlap with the others.
+set_tests_properties(operations/clustering/test_replication operations/migration/test_migrate
+  operations/migration/test_migrate_live PROPERTIES COST 90)
 
 # The semantics, crash and AMQP tests also run against segue-server, except those that need several nodes or routers,
 # or a router that outlives its node.

@@ -34,12 +34,17 @@ CLICK = """
     return true;
 """
 
+# With these features, a page load takes about twice the CPU time. The first two make Chromium replace its renderer on
+# each navigation, and the others render the popups of an address bar that nobody sees. Chromium ignores unknown names.
+UNUSED_FEATURES = "BackForwardCache,RenderDocument,WebUIOmniboxPopup,WebUIOmniboxAimPopup"
+
 
 def start_chromium(*flags):
     options = webdriver.ChromeOptions()
     # Chromium's sandbox does not work as root or in most containers.
     for flag in ("--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-                 "--no-proxy-server", "--force-prefers-reduced-motion", "--window-size=1200,900", *flags):
+                 "--no-proxy-server", "--force-prefers-reduced-motion", "--window-size=1200,900",
+                 f"--disable-features={UNUSED_FEATURES}", *flags):
         options.add_argument(flag)
     options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
     return webdriver.Chrome(service=Service(shutil.which("chromedriver"), port=reserve_port()), options=options)

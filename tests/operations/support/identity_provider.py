@@ -1,6 +1,7 @@
 """A small OpenID provider on a free loopback port, for tests of token logins."""
 
 import base64
+import functools
 import hashlib
 import json
 import secrets
@@ -17,6 +18,12 @@ EVERYTHING = " ".join(f"segue.{right}:*/*/*" for right in ("configure", "write",
 
 def base64url(data):
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
+
+
+@functools.cache
+def rsa_key(name):
+    """Returns the same key for the same name, also for different providers, because generating one is slow."""
+    return rsa.generate_private_key(65537, 2048)
 
 
 class Provider(ThreadingHTTPServer):
@@ -39,7 +46,7 @@ class Provider(ThreadingHTTPServer):
         super().shutdown()
 
     def add_key(self, name, elliptic=False):
-        self.keys[name] = ec.generate_private_key(ec.SECP256R1()) if elliptic else rsa.generate_private_key(65537, 2048)
+        self.keys[name] = ec.generate_private_key(ec.SECP256R1()) if elliptic else rsa_key(name)
 
     def token(self, scope=EVERYTHING, seconds=600, headers=None, **claims):
         """Returns a token. A claim of None is left out."""

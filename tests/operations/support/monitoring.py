@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections import defaultdict
 
 from cluster import SOURCE, eventually, fetch
 
@@ -14,23 +15,27 @@ def request(cluster, member, path):
     return response.status, response.body.decode()
 
 
+def parse_labels(text):
+    return {key: json.loads(value) for key, value in re.findall(r'(\w+)=("(?:[^"\\]|\\.)*")', text)}
+
+
 class Scrape:
     """The series of some members at one moment."""
 
     def __init__(self, cluster, *members):
-        self.series = []
+        # Labels stay text until a metric is selected, because parsing those of thousands of queues takes seconds.
+        self._series = defaultdict(list)
         self.types = {}
         for member in members or cluster.processes:
             status, text = request(cluster, member, "/metrics")
             assert status == 200, text
             self.types |= dict(re.findall(r"^# TYPE (\w+) (\w+)$", text, re.M))
             for name, labels, value in re.findall(r"^(\w+)\{(.*)\} (\S+)$", text, re.M):
-                pairs = re.findall(r'(\w+)=("(?:[^"\\]|\\.)*")', labels)
-                self.series.append((name, {k: json.loads(v) for k, v in pairs}, float(value)))
+                self._series[name].append((labels, float(value)))
 
     def select(self, name, **wanted):
-        return [(labels, value) for found, labels, value in self.series
-                if found == name and wanted.items() <= labels.items()]
+        series = ((parse_labels(labels), value) for labels, value in self._series[name])
+        return [(labels, value) for labels, value in series if wanted.items() <= labels.items()]
 
     def __call__(self, name, **wanted):
         """Returns the sum of the matching series, of which there must be at least one."""

@@ -1,5 +1,6 @@
 """A source and a target for migrations. Segue stands in for RabbitMQ here; tests/compat uses the real one."""
 
+import functools
 import subprocess
 
 import pytest
@@ -52,15 +53,19 @@ def length(cluster, queue):
     return cluster.get(f"queues/%2F/{queue}", login=LOGIN)["messages"]
 
 
+@functools.cache
+def password_hash():
+    return subprocess.check_output([BIN / "segue", "user", "hash"], input=LOGIN[1], text=True).strip()
+
+
 @pytest.fixture
 def make_broker(make_cluster):
     """Returns a function that starts a cluster with an administrator and the queue "q"."""
-    password_hash = subprocess.check_output([BIN / "segue", "user", "hash"], input=LOGIN[1], text=True).strip()
 
     def make(settings=None, nodes=1, host=None, **router):
         router["amqp_listen"] = f"127.0.0.1:{reserve_port()}"  # stays the same after a restart
         made = make_cluster(nodes=nodes, host=host, router=router, settings=settings)
-        made.api("PUT", "users/admin", {"password_hash": password_hash, "tags": "administrator,impersonator"})
+        made.api("PUT", "users/admin", {"password_hash": password_hash(), "tags": "administrator,impersonator"})
         made.login = LOGIN
         made.api("PUT", "queues/%2F/q", {"durable": True})
         return made
