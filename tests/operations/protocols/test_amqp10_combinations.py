@@ -276,6 +276,7 @@ def test_only_the_messages_that_a_receiver_has_got_count_as_redelivered(broker, 
     assert [one.body for one in deliveries if not one.header.first_acquirer or one.header.delivery_count] == [0, 1]
 
 
+@pytest.mark.separate_processes
 @each_kind_of_queue
 def test_a_drain_finds_a_backlog_that_is_only_on_disk(broker, open_session, arguments):
     queue = declare(broker, arguments)

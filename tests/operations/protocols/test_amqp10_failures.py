@@ -13,6 +13,8 @@ from cluster_helpers import heal
 from queue_helpers import FAULTS, interrupt, status
 from small_disks import on_disks  # noqa: F401 (a fixture)
 
+pytestmark = pytest.mark.separate_processes
+
 OFFSET_SPEC = Symbol("rabbitmq:stream-offset-spec")
 
 

@@ -328,6 +328,7 @@ def test_a_client_that_reads_no_answers_is_no_longer_read(broker, protocol):
             connection.sendall(request)
 
 
+@pytest.mark.not_sanitized("measures memory with 100,000 deliveries, which is too slow without optimization")
 def test_a_long_subscription_id_does_not_multiply_the_deliveries(broker):
     broker.fill(100_000, b"")
     client = broker.stomp()

@@ -10,6 +10,8 @@ import pytest
 from cluster import SOURCE, TIMEOUT, eventually
 from npm_packages import install_packages
 
+pytestmark = pytest.mark.not_sanitized("tests a client of the native protocol")
+
 EXAMPLE = "client/examples/javascript"
 PACKAGES = [
     ("zeromq", "6.8.0", "0LBpwZKNn4e6YZRDuHVvzXsSHlCx6nTk2B0O9KWQ2vUe3lau7PYPcmnFpJfOwEUTNcKn39x4GgzVU+dQyIJnNg=="),

@@ -18,6 +18,8 @@ from mqtt_exactly_once import run_with_faults
 from queue_helpers import interrupt, status
 from small_disks import on_disks  # noqa: F401 (a fixture)
 
+pytestmark = pytest.mark.separate_processes
+
 SESSION_TAKEN_OVER, SHUTTING_DOWN = 0x8E, 0x8B
 SOAK = os.environ.get("SEGUE_SOAK") == "1"
 

@@ -3,8 +3,11 @@
 import contextlib
 
 import pika
+import pytest
 
 from mqtt_client import Client
+
+pytestmark = pytest.mark.not_sanitized("measures how many sessions fit into a memory limit")
 
 AMQP_SESSIONS = 512  # one per 128 KiB of the router's memory_limit
 

@@ -249,6 +249,7 @@ ROUND_TRIP = """
 """
 
 
+@pytest.mark.not_sanitized("needs a browser")
 def test_mqtt_js_in_a_browser(broker, mqtt_js, topic):
     with page_with_script(mqtt_js) as (driver, _):
         for scheme, listener, version in ("ws", "web_mqtt", 4), ("wss", "web_mqtts", 5):

@@ -7,12 +7,14 @@ import subprocess
 import pytest
 import zmq
 
-from cluster import CLI, TIMEOUT, eventually
+from cluster import BIN, TIMEOUT, eventually
+
+pytestmark = pytest.mark.not_sanitized("tests the native protocol, with several routers")
 
 
 @pytest.fixture
 def key(tmp_path):
-    subprocess.run([CLI, "keygen", tmp_path / "key"], check=True, capture_output=True)
+    subprocess.run([BIN / "segue", "keygen", tmp_path / "key"], check=True, capture_output=True)
     return tmp_path / "key"
 
 

@@ -54,6 +54,7 @@ def check_traffic(site, disturbances):
     assert seen == set(range(total)) and sender.pending == []
 
 
+@pytest.mark.separate_processes
 def test_clients_stay_connected_through_a_crash_and_a_shard_move(shared_cluster, site):
     def crash(queue):
         shared_cluster.kill(queue["node"])
@@ -65,6 +66,7 @@ def test_clients_stay_connected_through_a_crash_and_a_shard_move(shared_cluster,
     check_traffic(site, [crash, move])
 
 
+@pytest.mark.separate_processes
 def test_clients_stay_connected_through_a_failover():
     with running_cluster(nodes=3, replicas=3, stomp=True, settings={"shards": 4}) as cluster:
         add_guest(cluster)

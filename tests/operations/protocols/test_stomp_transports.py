@@ -138,6 +138,7 @@ ROUND_TRIP = """
 """
 
 
+@pytest.mark.not_sanitized("needs a browser")
 def test_stomp_js_in_a_browser(broker, name):
     with open_package("@stomp/stompjs", *STOMP_JS) as package:
         script = package.extractfile("package/bundles/stomp.umd.min.js").read()
