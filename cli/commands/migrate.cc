@@ -140,6 +140,7 @@ class Migrate final : public SessionCommand {
     const Result<int> exit_code = migrate(console, sessions);
     if (exit_code) return *exit_code;
     const Code code = exit_code.status().code();
+    // An interrupt is the normal end of --follow, whose exit code then reports what is left.
     return fail(console, exit_code.status().message(),
                 console.stop_requested() && !options_.follows ? kExitInterrupted
                 : code == Code::kIoError                      ? kExitUnavailable
@@ -276,8 +277,8 @@ class Migrate final : public SessionCommand {
     JsonWriter json;
     json.begin_object().key("queues").begin_array();
     each_action(source, [&](const auto& key, const QueueState& state, auto action, auto reason) {
-      json.begin_object().field("vhost", key.first).field("name", key.second).key("messages");
-      state.messages ? json.value(*state.messages) : json.null();
+      json.begin_object().field("vhost", key.first).field("name", key.second);
+      json.field("messages", state.messages);
       json.field("message_bytes", state.bytes).field("consumers", state.consumers);
       json.field("action", action).field("reason", reason).end_object();
     });

@@ -83,6 +83,13 @@ class Broker {
   virtual Status delete_queue(const Definitions::Key& queue) = 0;
 };
 
+/// Returns the result of an interrupted Broker::import(). It is not IO_ERROR, because no broker has
+/// failed.
+inline Status interrupted_import() {
+  return Status(Code::kConnectionForced,
+                "interrupted before all definitions were imported; run the command again");
+}
+
 /// Returns a label such as "queue 'a' of virtual host 'b'". Omits the virtual host "/".
 std::string queue_label(const Definitions::Key& queue);
 /// Returns a text that is equal for equal bindings.

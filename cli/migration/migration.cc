@@ -343,7 +343,9 @@ void Migration::report_failure(const Status& failure) {
 void Migration::follow() {
   const TimePoint start = clock_.now();
   if (start < next_update_) return;
-  if (const Status updated = update(); !updated) report_failure(updated);
+  const Status updated = update();
+  if (console_.stop_requested()) return;
+  if (!updated) report_failure(updated);
   if (options_.to_rabbitmq || start < next_client_list_) return;
   next_client_list_ = start + kClientListInterval;
   const auto clients = rabbitmq_.clients(options_.selection);

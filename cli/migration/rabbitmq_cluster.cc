@@ -189,7 +189,7 @@ Result<Imported> RabbitMqCluster::import(const Definitions& wanted, bool dry_run
   // Each request takes about a tenth of a second, so send the objects of one kind together. After a
   // refusal, send those of that batch singly to find the cause.
   for (std::size_t next = 0, singly_until = 0; next < missing.size();) {
-    if (console_.stop_requested()) return Status(Code::kIoError, "the import was interrupted");
+    if (console_.stop_requested()) return interrupted_import();
     const RabbitMqObject& first = missing[next];
     const std::size_t limit =
         std::min(missing.size(), next + (next < singly_until ? 1 : kObjectsPerImport));

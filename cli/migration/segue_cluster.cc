@@ -103,7 +103,8 @@ Result<Imported> SegueCluster::import(const Definitions& wanted, bool dry_run) {
   const ImportOutcome outcome = import_definitions(console_, sessions_, merged, *current,
                                                    {update_, dry_run, [](auto&, auto&) {}});
   if (outcome.failure) return segue_failure(*outcome.failure);
-  if (outcome.exit_code || console_.stop_requested()) return unfinished;
+  if (outcome.exit_code) return unfinished;
+  if (console_.stop_requested()) return interrupted_import();
   if (!dry_run && current->users.empty() && !wanted.users.empty()) {
     console_.note(
         "segue: the cluster now has RabbitMQ's users; set SEGUE_USER and SEGUE_PASSWORD for "
