@@ -272,7 +272,7 @@ v1::Request browse_request(const std::string& queue, std::uint64_t after, std::u
 Result<Admin::BrowsePage> browse_page(ConnectionCore& core, v1::Request request) {
   return wait<Admin::BrowsePage>([&] {
     auto promise = std::make_shared<std::promise<Result<Admin::BrowsePage>>>();
-    core.request(std::move(request), true, core.admin_timeout(),
+    core.request(std::move(request), core.admin_timeout(),
                  [promise](const Result<v1::Reply>& reply, const SharedBytes& bodies) {
                    promise->set_value(reply ? page_of(reply->browse_ok(), bodies)
                                             : Result<Admin::BrowsePage>(reply.error()));

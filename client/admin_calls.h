@@ -15,39 +15,13 @@ namespace segue::client {
 
 // Helpers that implement Admin's operations as requests and replies.
 
-/// Returns true if `request` may be resent after a reconnect, although it may have taken effect.
-inline bool is_repeatable(const v1::Request& request) {
-  switch (request.operation_case()) {
-    case v1::Request::kQueueDeclare:
-      // The broker generates a name for each unnamed declare, so it would create a second queue.
-      return request.queue_declare().passive() || !request.queue_declare().name().empty();
-    case v1::Request::kNodeBackup:
-      // If the first request had started the backup, the node would refuse the second.
-      return request.node_backup().action() != v1::NodeBackup::ACTION_START;
-    case v1::Request::kOverridePlacement:
-      return !request.override_placement().has_force_leader();
-    // These could remove what was created in the meantime, or report a wrong count.
-    case v1::Request::kQueueDelete:
-    case v1::Request::kQueuePurge:
-    case v1::Request::kExchangeDelete:
-    case v1::Request::kCancelDelayed:
-    case v1::Request::kRemoveMessage:
-    case v1::Request::kChangePosition:
-    case v1::Request::kCloseSession:
-      return false;
-    default:
-      return true;
-  }
-}
-
 /// Sends `request` and converts the reply to a T.
 template <typename T, typename Convert>
 // NOLINTNEXTLINE(performance-unnecessary-value-param): `request` is moved
 std::future<Result<T>> send_request(ConnectionCore& core, v1::Request request, Convert convert) {
   auto promise = std::make_shared<std::promise<Result<T>>>();
   std::future<Result<T>> future = promise->get_future();
-  const bool repeatable = is_repeatable(request);
-  core.request(std::move(request), repeatable, core.admin_timeout(),
+  core.request(std::move(request), core.admin_timeout(),
                [promise, convert](const Result<v1::Reply>& reply, const SharedBytes&) {
                  if (!reply) {
                    promise->set_value(reply.error());

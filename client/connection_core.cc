@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "client/wire/convert.h"
+#include "common/proto_helpers/request_properties.h"
 #include "common/text/number_format.h"
 
 namespace segue::client {
@@ -292,12 +293,13 @@ void ConnectionCore::report_blocked() {
 
 // ---- any thread
 
-void ConnectionCore::request(v1::Request request, bool repeatable,
-                             std::chrono::milliseconds timeout, RequestTable::Done done) {
+void ConnectionCore::request(v1::Request request, std::chrono::milliseconds timeout,
+                             RequestTable::Done done) {
   if (Status valid = check_text(request); !valid) {
     done(valid.error(), {});
     return;
   }
+  const bool repeatable = is_resendable(request);
   // The submission is in a shared_ptr so that its `done` callback can still be called below if
   // post() fails and destroys the lambda.
   auto submission = std::make_shared<RequestTable::Submission>(RequestTable::Submission{
@@ -356,7 +358,7 @@ Result<std::optional<Delivery>> ConnectionCore::get(const std::string& queue, bo
   v1::Request get_request;
   get_request.mutable_get()->set_queue(queue);
   get_request.mutable_get()->set_no_ack(no_ack);
-  request(std::move(get_request), false, admin_timeout(),
+  request(std::move(get_request), admin_timeout(),
           [this, promise, no_ack](const Result<v1::Reply>& reply, const SharedBytes& bodies) {
             promise->set_value(reply ? consumers_.polled(reply->get_ok(), bodies, no_ack)
                                      : Polled(reply.error()));

@@ -43,10 +43,9 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   Admin& admin() { return admin_; }
   static ConnectionCore& of(Admin& admin) { return admin.core_; }
 
-  /// Sends `request`. `done` runs on the I/O thread, or inline if the request is invalid or the
-  /// connection is closed.
-  void request(v1::Request request, bool repeatable, std::chrono::milliseconds timeout,
-               RequestTable::Done done);
+  /// Sends `request`, and resends it after a reconnect if is_resendable() allows that. `done` runs
+  /// on the I/O thread, or inline if the request is invalid or the connection is closed.
+  void request(v1::Request request, std::chrono::milliseconds timeout, RequestTable::Done done);
   Result<Consumer> subscribe(const std::string& queue, const ConsumerOptions& options,
                              Consumer::Handler handler);
   Result<std::optional<Delivery>> get(const std::string& queue, bool no_ack);

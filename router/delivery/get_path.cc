@@ -75,7 +75,6 @@ void GetPath::send(Get get) {
   NodeRequests::Options options;
   options.wait_for_node = true;
   options.no_timeout = true;
-  options.idempotent = !get.no_ack;
   const std::uint64_t number =
       requests_.send(route, std::move(request), catalog_.required_index_for(id), options,
                      [this, get, id, is_partition = queue->partition_of() != 0](

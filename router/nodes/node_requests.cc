@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/catalog/partitions.h"
+#include "common/proto_helpers/request_properties.h"
 #include "router/base/errors.h"
 #include "router/nodes/partition_requests.h"
 
@@ -138,7 +139,7 @@ void NodeRequests::on_node_down(Node& node) {
     Pending& pending = at->second;
     if (pending.node != &node || !pending.sent) {
       ++at;
-    } else if ((pending.options.idempotent && pending.options.wait_for_node) ||
+    } else if ((pending.options.wait_for_node && is_resendable(pending.request)) ||
                (pending.route != nullptr &&
                 pending.route->leadership().may_resend(pending.request, Interruption::kLinkLost))) {
       pending.sent = false;

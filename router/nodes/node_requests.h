@@ -25,11 +25,9 @@ class NodeRequests {
   using Callback = std::function<void(v1::QueueReply& reply, SharedBytes bodies)>;
   using Replies = std::map<std::string, v1::QueueReply>;  // by node id
   struct Options {
-    /// If the node is down, wait for it until the timeout instead of failing immediately.
+    /// If the node is down, wait for it until the timeout instead of failing immediately. After a
+    /// reconnect, the request is resent if is_resendable() allows that.
     bool wait_for_node = false;
-    /// If true, the request is resent after a reconnect instead of failing. Requires
-    /// `wait_for_node`.
-    bool idempotent = false;
     /// Wait for the reply as long as the node is connected. A Get needs this, because discarding a
     /// late reply would discard the message in it.
     bool no_timeout = false;

@@ -57,7 +57,11 @@ void add_description(const v1::QueueDescription& part, v1::QueueDescription& sum
   for (const v1::DiscardCount& count : part.discards()) {
     auto& discards = *sum.mutable_discards();
     const auto known = std::ranges::find(discards, count.reason(), &v1::DiscardCount::reason);
-    known == discards.end() ? discards.Add()->CopyFrom(count) : add_numbers(count, *known);
+    if (known == discards.end()) {
+      discards.Add()->CopyFrom(count);
+    } else {
+      add_numbers(count, *known);
+    }
   }
 }
 
@@ -152,7 +156,7 @@ void send_to_partitions(NodeRequests& requests, ShardRoutes& routes,
   // A declare must not wait for one partition while the others can serve the client.
   if (request.has_status() &&
       std::ranges::any_of(members, [&](const auto& member) { return route_of(member).usable(); })) {
-    options.wait_for_node = options.idempotent = false;
+    options.wait_for_node = false;
   }
   struct Join {
     std::vector<v1::Partition> members;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/catalog/replica_sets.h"
+#include "common/proto_helpers/request_properties.h"
 
 namespace segue::router {
 
@@ -93,10 +94,7 @@ class ShardLeaders::Replicated final : public Leadership {
   }
   Duration request_wait(const Node&, Duration timeout) const override { return timeout / 2; }
   bool may_resend(const v1::QueueRequest& request, Interruption) const override {
-    // The failed leader may have executed the request. Do not resend a destructive request, because
-    // the second reply would hide what the first attempt removed or changed.
-    return !request.has_purge() && !request.has_cancel_delayed() && !request.has_remove_message() &&
-           !request.has_change_position() && !request.get().no_ack();
+    return is_resendable(request);  // the failed leader may have executed it
   }
 
   std::string catalog_leader(const std::string&, const Node* connected) const override {

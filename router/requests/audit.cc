@@ -3,13 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
 #include <optional>
 #include <sstream>
 #include <vector>
 
 #include "common/catalog/user_tags.h"
-#include "common/names/reply_queue.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/enum_text.h"
 
@@ -41,13 +39,32 @@ std::string audited_user(const v1::UserChange& user) {
   return text;
 }
 
-/// Describes the object that `request` changes, or returns nullopt if it is no audited change.
-std::optional<std::string> audited_object(const v1::Request& request) {
+/// Returns the field that holds the operation. Requires that `request` has one.
+const google::protobuf::FieldDescriptor& operation_field(const v1::Request& request) {
+  return *v1::Request::descriptor()->FindFieldByNumber(request.operation_case());
+}
+
+/// Returns the name of the queue, exchange or other object that a request refers to, or "".
+std::string named_object(const v1::Request& request) {
+  const auto& operation = request.GetReflection()->GetMessage(request, &operation_field(request));
+  for (const char* name : {"name", "queue", "exchange"}) {
+    const auto* field = operation.GetDescriptor()->FindFieldByName(name);
+    if (field == nullptr || field->is_repeated() || field->type() != field->TYPE_STRING) continue;
+    std::string value = operation.GetReflection()->GetString(operation, field);
+    if (!value.empty()) return value;
+  }
+  return "";
+}
+
+/// Describes what an audited request changes or reads. For most requests, that is just a name.
+std::string audited_object(const v1::Request& request) {
   switch (request.operation_case()) {
+    case v1::Request::kGet:  // avoids the cost of named_object() for each message
+      return request.get().queue();
+    case v1::Request::kTrace:
+      return request.trace().ShortDebugString();
     case v1::Request::kSetUser:
       return audited_user(request.set_user());
-    case v1::Request::kDeleteUser:
-      return request.delete_user().name();
     case v1::Request::kSetPermission: {
       const v1::PermissionDefinition& granted = request.set_permission();
       return fmt::format("{}, configure: '{}', write: '{}', read: '{}'", granted.user(),
@@ -61,37 +78,25 @@ std::optional<std::string> audited_object(const v1::Request& request) {
       return audited_policy(request.delete_policy());
     case v1::Request::kVhostDeclare:
       return request.vhost_declare().vhost().name();
-    case v1::Request::kVhostDelete:
-      return request.vhost_delete().name();
-    case v1::Request::kExchangeDelete:
-      return request.exchange_delete().name();
-    case v1::Request::kQueueDelete:
-      return request.queue_delete().name();
     case v1::Request::kCloseSession:
       return std::to_string(request.close_session().session());
-    case v1::Request::kQueuePurge:
-      return request.queue_purge().name();
     case v1::Request::kChangePosition: {
       const v1::ChangePosition& change = request.change_position();
       return fmt::format(
           "{}, reader {}, {}", change.queue(), change.reader(),
           change.has_offset() ? fmt::format("offset {}", change.offset()) : "deleted");
     }
-    case v1::Request::kQueueDeclare:
-      if (request.queue_declare().has_paused()) {
-        return request.queue_declare().name() +
-               (request.queue_declare().paused() ? " paused" : " resumed");
-      }
-      if (!request.queue_declare().update()) return std::nullopt;
-      return request.queue_declare().name();
+    case v1::Request::kQueueDeclare: {
+      const v1::QueueDeclare& declare = request.queue_declare();
+      if (!declare.has_paused()) return declare.name();
+      return declare.name() + (declare.paused() ? " paused" : " resumed");
+    }
     case v1::Request::kNodeBackup: {
       const v1::NodeBackup& backup = request.node_backup();
-      if (backup.action() == v1::NodeBackup::ACTION_STATUS) return std::nullopt;
       return fmt::format("{} {} {}", v1::NodeBackup::Action_Name(backup.action()), backup.node(),
                          backup.target());
     }
     case v1::Request::kChangeCluster:
-      if (request.change_cluster().dry_run()) return std::nullopt;
       return request.change_cluster().ShortDebugString();
     case v1::Request::kOverridePlacement: {
       const v1::OverridePlacement& change = request.override_placement();
@@ -105,11 +110,9 @@ std::optional<std::string> audited_object(const v1::Request& request) {
       return text;
     }
     case v1::Request::kCollectGarbage:
-      if (request.collect_garbage().action() == v1::CollectGarbage::ACTION_STATUS)
-        return std::nullopt;
       return v1::CollectGarbage::Action_Name(request.collect_garbage().action());
     default:
-      return std::nullopt;
+      return named_object(request);
   }
 }
 
@@ -127,50 +130,22 @@ std::string as_words(const google::protobuf::Message& message) {
   return fmt::format("{}", fmt::join(words, " "));
 }
 
-/// Describes an audited change for the event log. `object` is the result of audited_object().
-std::string change_summary(const v1::Request& request, const std::string& action,
-                           const std::string& object) {
-  static const std::map<std::string_view, const char*> kVerbs = {
-      {"set_user", "set user"},
-      {"delete_user", "deleted user"},
-      {"set_permission", "set the permissions of"},
-      {"delete_permission", "deleted the permissions of"},
-      {"set_policy", "set policy"},
-      {"delete_policy", "deleted policy"},
-      {"vhost_declare", "declared virtual host"},
-      {"vhost_delete", "deleted virtual host"},
-      {"exchange_delete", "deleted exchange"},
-      {"queue_delete", "deleted queue"},
-      {"queue_purge", "purged queue"},
-      {"change_position", "changed a position in stream"},
-      {"queue_declare", "changed queue"},
-      {"close_session", "closed connection"},
-      {"override_placement", "overrode the placement on"}};
-  if (const v1::QueueDeclare& declare = request.queue_declare(); declare.has_paused())
-    return (declare.paused() ? "paused queue " : "resumed queue ") + declare.name();
-  if (request.has_change_cluster())
-    return "changed the cluster: " + as_words(request.change_cluster());
-  if (request.has_collect_garbage()) {
-    return "controlled garbage collection: " +
-           enum_text(v1::CollectGarbage::Action_Name(request.collect_garbage().action()));
-  }
+/// Like audited_object(), but for the sentence in the event log, where it follows the verb.
+std::string event_object(const v1::Request& request) {
+  if (request.has_queue_declare()) return request.queue_declare().name();
+  if (request.has_change_cluster()) return as_words(request.change_cluster());
+  if (request.has_collect_garbage())
+    return enum_text(v1::CollectGarbage::Action_Name(request.collect_garbage().action()));
   if (const v1::NodeBackup& backup = request.node_backup(); request.has_node_backup()) {
-    return fmt::format("controlled a backup: {} {}{}{}",
-                       enum_text(v1::NodeBackup::Action_Name(backup.action())), backup.node(),
-                       backup.target().empty() ? "" : " ", backup.target());
+    return fmt::format("{} {}{}{}", enum_text(v1::NodeBackup::Action_Name(backup.action())),
+                       backup.node(), backup.target().empty() ? "" : " ", backup.target());
   }
-  return fmt::format("{} {}", kVerbs.contains(action) ? kVerbs.at(action) : action, object);
+  return audited_object(request);
 }
 
-/// Returns the name of the queue, exchange or other object that an operation refers to, or "".
-std::string named_object(const google::protobuf::Message& operation) {
-  for (const char* name : {"name", "queue", "exchange"}) {
-    const auto* field = operation.GetDescriptor()->FindFieldByName(name);
-    if (field == nullptr || field->is_repeated() || field->type() != field->TYPE_STRING) continue;
-    std::string value = operation.GetReflection()->GetString(operation, field);
-    if (!value.empty()) return value;
-  }
-  return "";
+bool has_audit_kind(const v1::Request& request, Audit::Kind kind) {
+  const std::optional<RequestProperties> properties = properties_of(request);
+  return properties && properties->audit.kind == kind;
 }
 
 /// Returns true for a temporary queue with a generated name, even if it is already deleted.
@@ -187,26 +162,31 @@ bool is_temporary_queue(const CatalogState& catalog, const std::string& vhost,
 std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
                                                    const v1::Request& request,
                                                    const CatalogState& catalog) {
-  const auto* operation = v1::Request::descriptor()->FindFieldByNumber(request.operation_case());
-  if (operation == nullptr) return nullptr;
-  const std::optional<std::string> changed = audited_object(request);
-  const std::string name = named_object(request.GetReflection()->GetMessage(request, operation));
+  const std::optional<RequestProperties> properties = properties_of(request);
+  if (!properties) return nullptr;
+  const bool is_change = properties->audit.kind == Audit::Kind::kChange;
+  const std::string name = named_object(request);
   // MQTT clients delete their queues whenever a session ends, which would displace other events.
-  const bool is_logged = changed && session.principal().client_id.empty() &&
-                         !(operation->name().starts_with("queue_") &&
+  const bool is_logged = is_change && session.principal().client_id.empty() &&
+                         !(properties->about == About::kQueue &&
                            is_temporary_queue(catalog, session.identity().vhost, name));
+  const std::string summary =
+      is_logged ? fmt::format("{} {}", properties->audit.verb, event_object(request)) : "";
   // A permission may name a virtual host other than the session's.
   const std::string& named = request.has_set_permission() ? request.set_permission().vhost()
                                                           : request.delete_permission().vhost();
   return std::make_shared<AuditRecord>(AuditRecord{
-      session.principal(), session.identity().address,
-      named.empty() ? session.identity().vhost : std::string(audited_text(named)),
-      operation->name(), std::string(audited_text(changed.value_or(name))), changed.has_value(),
-      is_logged,
-      is_logged ? std::string(audited_text(change_summary(request, operation->name(), *changed)))
-                : "",
-      Rights(catalog.users(), session.principal()).has_role(kAdministratorTag),
-      std::string(audited_text(name))});
+      .user = session.principal(),
+      .address = session.identity().address,
+      .vhost = named.empty() ? session.identity().vhost : std::string(audited_text(named)),
+      .action = operation_field(request).name(),
+      .object = std::string(audited_text(is_change ? audited_object(request) : name)),
+      .is_change = is_change,
+      .is_event = is_logged,
+      .summary = std::string(audited_text(summary)),
+      .by_administrator = Rights(catalog.users(), session.principal()).has_role(kAdministratorTag),
+      .name = std::string(audited_text(name)),
+      .about = properties->about});
 }
 
 void AuditRecord::write(AuditLog& log, const Session* session, const v1::Error& error) const {
@@ -224,49 +204,25 @@ v1::ClusterEvent AuditRecord::event() const {
   v1::ClusterEvent event;
   event.set_kind(v1::ClusterEvent::KIND_CHANGE);
   event.set_text(summary);
-  if (action.ends_with("_permission"))
+  if (about == About::kPermission)
     event.set_text(fmt::format("{}, in virtual host {}", event.text(), vhost));
   event.set_user(user.name);
   event.set_token_subject(user.subject());
   event.set_by_administrator(by_administrator);
-  const bool is_about_queue = action.starts_with("queue_") || action == "change_position";
-  if (is_about_queue && name.size() <= kMaxNameBytes) event.set_queue(name);
-  if (is_about_queue || action.starts_with("exchange_") || action.ends_with("_policy"))
-    event.set_vhost(vhost);
+  if (about == About::kQueue && name.size() <= kMaxNameBytes) event.set_queue(name);
+  if (about == About::kQueue || about == About::kVhost) event.set_vhost(vhost);
   return event;
 }
 
 bool is_audited_change(const v1::Request& request) {
-  return audited_object(request).has_value();
+  return has_audit_kind(request, Audit::Kind::kChange);
 }
 
 void audit_read(AuditLog& log, Session& session, const v1::Request& request) {
-  switch (request.operation_case()) {
-    case v1::Request::kConsume:
-      if (is_reply_queue(request.consume().queue())) return;
-      return log.on_read(session, "consume", request.consume().queue());
-    case v1::Request::kGet:
-      return log.on_read(session, "get", request.get().queue());
-    case v1::Request::kBrowse:
-      // The router browses the internal queues for an MQTT session, which can browse nothing else.
-      if (!session.principal().client_id.empty()) return;
-      return log.on_read(session, "browse", request.browse().queue());
-    case v1::Request::kRemoveMessage:
-      return log.on_read(session, "remove_message", request.remove_message().queue());
-    case v1::Request::kTrace:
-      return log.on_read(session, "trace", request.trace().ShortDebugString());
-    case v1::Request::kListUsers:
-      return log.on_read(session, "list_users", request.list_users().name());
-    case v1::Request::kListBindings: {
-      // A client assembles an export from listings. This one is part of every export.
-      const v1::ListBindings& list = request.list_bindings();
-      if (list.exchange().empty() && list.queue().empty() && list.to_exchange().empty())
-        log.on_read(session, "list_bindings", "");
-      return;
-    }
-    default:
-      return;
-  }
+  if (!log.enabled() || !has_audit_kind(request, Audit::Kind::kRead)) return;
+  // The router browses the internal queues for an MQTT session, which can browse nothing else.
+  if (request.has_browse() && !session.principal().client_id.empty()) return;
+  log.on_read(session, operation_field(request).name(), audited_object(request));
 }
 
 }  // namespace segue::router

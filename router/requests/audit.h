@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "common/catalog/catalog_state.h"
+#include "common/proto_helpers/request_properties.h"
 #include "router/audit/audit_log.h"
 #include "router/session/session.h"
 #include "segue/v1/client.pb.h"
@@ -25,6 +26,7 @@ struct AuditRecord {
   std::string summary;  // the text for the event log, if `is_event` is true
   bool by_administrator = false;
   std::string name;  // of the queue, exchange or other object
+  About about = About::kCluster;
 
   static std::shared_ptr<const AuditRecord> of(const Session& session, const v1::Request& request,
                                                const CatalogState& catalog);

@@ -56,8 +56,8 @@ void QueueRequests::status(const RequestContext& context, const Session& session
          v1::QueueDescription& full = *reply.mutable_queue_status_ok()->mutable_queue() =
              description;
          if (!answer.has_error()) QueueLookup::add_counts(*answer.mutable_queue(), full);
-         request.diagnose() ? add_diagnosis(context, std::move(reply))
-                            : context.reply(std::move(reply));
+         if (request.diagnose()) return add_diagnosis(context, std::move(reply));
+         context.reply(std::move(reply));
        });
 }
 
@@ -107,7 +107,8 @@ void QueueRequests::remove_message(const RequestContext& context,
   *query.mutable_remove_message() = request;
   nodes_.send(routes_.of(*part), std::move(query), {}, {.wait_for_node = true},
               [context](v1::QueueReply& answer, const SharedBytes&) {
-                answer.has_error() ? context.fail(answer.error()) : context.done();
+                if (answer.has_error()) return context.fail(answer.error());
+                context.done();
               });
 }
 
@@ -116,7 +117,7 @@ void QueueRequests::browse(const RequestContext& context, const v1::Browse& requ
   if (!queue) return context.fail(queue.status(), request.queue());
   v1::QueueRequest query;
   *query.mutable_browse() = request;
-  send(**queue, std::move(query), {.wait_for_node = true, .idempotent = true},
+  send(**queue, std::move(query), {.wait_for_node = true},
        [context](v1::QueueReply& answer, const SharedBytes& bodies) {
          if (answer.has_error()) return context.fail(answer.error());
          v1::Reply reply;

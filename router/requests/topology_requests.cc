@@ -130,7 +130,7 @@ void TopologyRequests::reply_declared(const RequestContext& context,
 
   v1::QueueRequest request;
   request.mutable_status()->set_declared(true);
-  const NodeRequests::Options options{.wait_for_node = true, .idempotent = true};
+  const NodeRequests::Options options{.wait_for_node = true};
   nodes_.send(queue, std::move(request), needed, options,
               [this, context, reply, deletion = deletion_of(queue),
                again = std::move(declare_again)](v1::QueueReply& counts, const SharedBytes&) {
@@ -164,7 +164,7 @@ void TopologyRequests::queue_delete(const RequestContext& context, const v1::Que
   const bool conditional = request.if_unused() || request.if_empty();
   v1::QueueRequest query;
   *query.mutable_check_delete() = request;
-  const NodeRequests::Options options{.wait_for_node = conditional, .idempotent = true};
+  const NodeRequests::Options options{.wait_for_node = conditional};
   nodes_.send(queue, std::move(query), catalog_.required_index_for(QueueId(queue.id())), options,
               [this, context, queue, conditional](v1::QueueReply& node_reply, const SharedBytes&) {
                 // An unconditional delete needs the node only for the message count, so it can

@@ -162,13 +162,17 @@ TEST_F(Administering, ResendsOnlyIdempotentRequestsAfterAReconnect) {
   purge.mutable_queue_purge()->set_name("q");
   auto purged = call_async(connection.admin(), purge);
   auto unnamed = connection.admin().declare_queue_async("");
-  ASSERT_TRUE(one_.wait_until([&] { return one_.requests().size() == 3; }));
+  v1::Request delete_vhost;
+  delete_vhost.mutable_vhost_delete()->set_name("v");
+  auto deleted = call_async(connection.admin(), delete_vhost);
+  ASSERT_TRUE(one_.wait_until([&] { return one_.requests().size() == 4; }));
   one_.edit([](auto& behaviour) { behaviour.answer_requests = true; });
   reconnect(connection, one_);
   EXPECT_TRUE(await(declared));
   EXPECT_EQ(await(purged).error().code, ErrorCode::kDisconnected);
   EXPECT_EQ(await(unnamed).error().code, ErrorCode::kDisconnected);
-  EXPECT_EQ(one_.requests().size(), 4u);
+  ASSERT_EQ(one_.requests().size(), 5u);
+  EXPECT_EQ(await(deleted).error().code, ErrorCode::kDisconnected);
 }
 
 TEST_F(Administering, RefusesTextThatIsNotUtf8) {

@@ -1,8 +1,12 @@
 """Tests the core against a scripted router, for cases that a real one cannot be made to produce on demand."""
 
+import re
+from pathlib import Path
+
 import pytest
 import segue
 from segue._core.protocol import Protocol
+from segue._core.requests import REPEATABLE_OPERATIONS, is_repeatable
 from segue._values import encode_header
 from segue.v1 import client_pb2 as pb
 from segue.v1 import types_pb2
@@ -162,3 +166,14 @@ def test_a_malformed_frame_ends_the_connection():
     router = ScriptedRouter()
     router.core.receive([b"\xff\xff"], router.now)
     assert router.core.error.code == segue.ErrorCode.FRAME_ERROR
+
+
+def test_only_requests_that_the_brokers_table_allows_are_repeated():
+    table = (Path(__file__).resolve().parents[3] / "common/proto_helpers/request_properties.cc").read_text()
+    safe_rows = re.findall(r"((?: *case Request::k\w+:.*\n)+) *return Row\{kSafe,", table)
+    safe = set(re.findall(r"Request::k(\w+)", "".join(safe_rows)))
+    assert {name.title().replace("_", "") for name in REPEATABLE_OPERATIONS} <= safe
+    assert "QueueDelete" not in safe
+    # The table's row for this request has a condition.
+    assert is_repeatable(pb.Request(queue_declare=pb.QueueDeclare(name="q")))
+    assert not is_repeatable(pb.Request(queue_declare=pb.QueueDeclare()))

@@ -145,7 +145,7 @@ class Connection:
             passive=passive,
             update=update,
         )
-        queue = (await self._request(pb.Request(queue_declare=declare), repeatable=bool(name))).queue_declare_ok
+        queue = (await self._request(pb.Request(queue_declare=declare))).queue_declare_ok
         return DeclaredQueue(queue.name, queue.created, queue.ready, queue.consumers)
 
     async def delete_queue(self, name: str, *, if_unused: bool = False, if_empty: bool = False) -> int | None:
@@ -160,11 +160,11 @@ class Connection:
 
     async def pause_queue(self, name: str, paused: bool = True) -> None:
         """Stops or restarts a queue's deliveries. Publishing continues."""
-        await self._request(pb.Request(queue_declare=pb.QueueDeclare(name=name, paused=paused)), repeatable=True)
+        await self._request(pb.Request(queue_declare=pb.QueueDeclare(name=name, paused=paused)))
 
     async def queue_status(self, name: str) -> QueueStatus:
         """Returns a queue's counts. Raises SHARD_UNAVAILABLE if its node is down."""
-        reply = await self._request(pb.Request(queue_status=pb.QueueStatus(name=name)), repeatable=True)
+        reply = await self._request(pb.Request(queue_status=pb.QueueStatus(name=name)))
         queue = reply.queue_status_ok.queue
         if not queue.available:
             raise Error(ErrorCode.SHARD_UNAVAILABLE, f"node {queue.node} of queue '{name}' is unavailable")
@@ -191,7 +191,7 @@ class Connection:
             arguments=encode_table(arguments),
             passive=passive,
         )
-        await self._request(pb.Request(exchange_declare=declare), repeatable=True)
+        await self._request(pb.Request(exchange_declare=declare))
 
     async def delete_exchange(self, name: str, *, if_unused: bool = False) -> None:
         """Deletes an exchange and its bindings, if it exists."""
@@ -203,7 +203,7 @@ class Connection:
         """Routes the messages of `exchange` that match `key` or `arguments` to `queue`, or to `to_exchange`."""
         table = encode_table(arguments)
         bind = pb.Bind(exchange=exchange, queue=queue, to_exchange=to_exchange, routing_key=key, arguments=table)
-        await self._request(pb.Request(bind=bind), repeatable=True)
+        await self._request(pb.Request(bind=bind))
 
     async def unbind(
         self, exchange: str, queue: str = "", key: str = "", *, to_exchange: str = "", arguments: Table | None = None
@@ -211,7 +211,7 @@ class Connection:
         """Removes the binding that bind() created with the same arguments, if it exists."""
         table = encode_table(arguments)
         unbind = pb.Unbind(exchange=exchange, queue=queue, to_exchange=to_exchange, routing_key=key, arguments=table)
-        await self._request(pb.Request(unbind=unbind), repeatable=True)
+        await self._request(pb.Request(unbind=unbind))
 
     # Publishing
 
@@ -420,8 +420,8 @@ class Connection:
 
     # Helpers
 
-    async def _request(self, operation: pb.Request, repeatable: bool = False) -> pb.Reply:
-        return await self._answer(self._submit(Request(pb.ClientFrame(request=operation), repeatable)), None)
+    async def _request(self, operation: pb.Request) -> pb.Reply:
+        return await self._answer(self._submit(Request(pb.ClientFrame(request=operation))), None)
 
     def _submit(self, request: Request) -> Request:
         with self._driver.lock:

@@ -11,14 +11,23 @@ from .signal import Signal
 # Below the routers' default limits on outstanding requests and confirmed settlements.
 _MAX_IN_FLIGHT = 1000
 
+# A test compares these with the broker's table of requests.
+REPEATABLE_OPERATIONS = frozenset({"queue_status", "exchange_declare", "bind", "unbind"})
+
+
+def is_repeatable(request: pb.Request) -> bool:
+    """Returns whether a request may be sent again after a reconnect, although it may have taken effect."""
+    if request.HasField("queue_declare"):
+        # The broker generates a name for each unnamed declare, so it would create a second queue.
+        return bool(request.queue_declare.name)
+    return request.WhichOneof("operation") in REPEATABLE_OPERATIONS
+
 
 @dataclass(eq=False)
 class Request:
     """A Request frame, or a Settle frame that asks for confirmation, and its answer."""
 
     frame: pb.ClientFrame
-    #: Whether to send the frame again if the session ends before the answer.
-    repeatable: bool = False
     #: Whether the frame refers to the current session, and so must not be sent in a later one.
     session_only: bool = False
     #: Called with the answer, even if the caller has stopped waiting.
@@ -77,7 +86,8 @@ class Requests:
         sent, waiting = self._sent, self._waiting
         self._sent, self._waiting = {}, OrderedDict()
         for request in [*sent.values(), *waiting.values()]:
-            if request.session_only or request.abandoned or (request.id in sent and not request.repeatable):
+            is_unsafe = request.id in sent and not is_repeatable(request.frame.request)
+            if request.session_only or request.abandoned or is_unsafe:
                 self._finish(request, Error(ErrorCode.DISCONNECTED, text))
             else:
                 self._waiting[request.id] = request
