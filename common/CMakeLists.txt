@@ -42,6 +42,15 @@ segue_library(segue_zmq FOLDERS sockets zmq LIBRARIES segue_base PkgConfig::ZMQ)
 segue_library(segue_common FOLDERS crypto json/reader config catalog routing rules monitoring definitions json/objects
   COLD crypto json config catalog rules definitions
   LIBRARIES segue_zmq PkgConfig::PCRE2 PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp)
+# Embeds the settings of the default broker. See config/default_broker.h.
+set(packaged_config_file ${PROJECT_SOURCE_DIR}/deploy/debian/cluster.yaml)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${packaged_config_file})
+file(READ ${packaged_config_file} packaged_config)
+file(CONFIGURE OUTPUT packaged_config.cc @ONLY CONTENT [[
+#include "common/config/default_broker.h"
+std::string_view segue::packaged_config() { return R"yaml(@packaged_config@)yaml"; }
+]])
+target_sources(segue_common_cold PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/packaged_config.cc)
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
   set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_UNITY_BUILD_INCLUSION ON
     SKIP_PRECOMPILE_HEADERS ON)

@@ -19,6 +19,7 @@
 #include "common/base/clock.h"
 #include "common/config/config_security.h"
 #include "common/config/config_values.h"
+#include "common/config/default_broker.h"
 #include "common/config/yaml_text.h"
 #include "common/crypto/password.h"
 #include "common/json/writer/json_output.h"
@@ -37,24 +38,6 @@ constexpr std::chrono::days kCertificateValidity{730};
 constexpr const char* kLayoutHeader =
     "# To change a setting, edit this file in the directory that `segue cluster init` created.\n"
     "# Then run that command again, and install the bundles.\n";
-
-// A new cluster is made in the same way as a converted one, from this broker.
-constexpr const char* kNewBroker = R"(
-cluster: segue
-routers:
-  - id: r1
-    endpoint: tcp://127.0.0.1:5680
-    amqp_listen: 127.0.0.1:5672
-    http_listen: 127.0.0.1:15672
-    metrics_listen: 127.0.0.1:15692
-nodes:
-  - id: n1
-    endpoint: tcp://127.0.0.1:7411
-    metrics_listen: 127.0.0.1:15693
-storage:
-  data_dir: /var/lib/segue
-  backup_directory: /var/backups/segue
-)";
 
 Status init_error(std::string message) {
   return {Code::kInvalidConfig, std::move(message)};
@@ -131,8 +114,9 @@ class ClusterDirectory {
   }
 
   Status start_layout() {
-    SEGUE_ASSIGN_OR_RETURN(
-        text, options_.from ? read_setup_file(*options_.from) : Result<std::string>(kNewBroker));
+    // A new cluster is made in the same way as a converted one, from the default broker.
+    SEGUE_ASSIGN_OR_RETURN(text,
+                           options_.from ? read_setup_file(*options_.from) : default_broker_yaml());
     text_ = text;
     const std::string source = options_.from.value_or("the default configuration");
     SEGUE_RETURN_IF_ERROR(parse_layout(source));

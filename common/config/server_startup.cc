@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/config/config_security.h"
+#include "common/config/default_broker.h"
 #include "common/process/cgroup.h"
 
 namespace segue {
@@ -16,26 +17,13 @@ namespace segue {
 namespace {
 
 // docs/how-to/run-one-process.md shows a file with the same effect.
-constexpr std::string_view kDefaultConfig = R"(
-cluster: segue
-routers:
-  - id: r1
-    endpoint: tcp://127.0.0.1:5680
-    amqp_listen: 127.0.0.1:5672
-    http_listen: 127.0.0.1:15672
-    metrics_listen: 127.0.0.1:15692
-nodes:
-  - id: n1
-    endpoint: ipc://@in-process
-storage:
-  data_dir: segue-server-data
-)";
-
 Result<ClusterConfig> default_config(const std::string& data_dir) {
-  SEGUE_ASSIGN_OR_RETURN(config, parse_cluster_config(kDefaultConfig, "the default configuration",
-                                                      process_environment()));
-  NodeConfig& node = config.nodes.front();
-  if (!data_dir.empty()) config.storage.data_dir = data_dir;
+  SEGUE_ASSIGN_OR_RETURN(yaml, default_broker_yaml());
+  SEGUE_ASSIGN_OR_RETURN(
+      config, parse_cluster_config(yaml, "the default configuration", process_environment()));
+  // The package's directories do not exist here.
+  config.storage.data_dir = data_dir.empty() ? "segue-server-data" : data_dir;
+  config.storage.backup_directory.clear();
   // Otherwise the node's own directory, which other commands expect, would start an empty broker.
   if (std::error_code ignored;
       std::filesystem::exists(config.storage.data_dir + "/catalog.db", ignored)) {
@@ -43,9 +31,12 @@ Result<ClusterConfig> default_config(const std::string& data_dir) {
                   fmt::format("{} is a node's directory; --data-dir must name its parent",
                               config.storage.data_dir));
   }
+  NodeConfig& node = config.nodes.front();
   node.data_dir = config.storage.data_dir + "/" + node.id;
   // Only the router in the same process needs the node. A port would bypass the users' logins.
+  node.endpoint = "ipc://@in-process";
   node.listen.clear();
+  node.metrics_listen.clear();
   return config;
 }
 
