@@ -79,15 +79,15 @@ int run(ClusterConfig& config, const ServerArguments& arguments) {
   }
   segue::ServiceLoop loop(segue::ServerRole::kRouter, arguments, config);
   Logger& log = loop.log();
-  segue::router::RouterProcess process(config, arguments.id, loop);
+  const auto process = segue::router::RouterProcess::create(config, arguments.id, loop);
   Status started = loop.listen();
-  if (started) started = process.start();
+  if (started) started = process->start();
   if (!started) {
     log.error("router_not_started", {{"router", arguments.id}, {"reason", started}});
     log.flush();
     return kUnavailable;
   }
-  loop.run(process);
+  loop.run(*process);
   log.info("router_stopped", {{"router", arguments.id}});
   log.flush();
   return kOk;

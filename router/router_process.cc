@@ -5,17 +5,30 @@
 #include <algorithm>
 #include <functional>
 #include <utility>
+#include <vector>
 
+#include "common/base/clock.h"
+#include "common/base/random.h"
 #include "common/config/config_security.h"
 #include "common/config/config_values.h"
+#include "common/config/listeners.h"
 #include "common/process/descriptor_limit.h"
+#include "common/process/logging.h"
+#include "common/tcp_server/server.h"
+#include "common/zmq/listener.h"
+#include "common/zmq/mailbox.h"
+#include "router/api/management_server.h"
 #include "router/base/errors.h"
 #include "router/base/memory_shares.h"
+#include "router/base/worker_pool.h"
 #include "router/catalog/catalog_view.h"
+#include "router/node_links.h"
 #include "router/protocols/amqp/protocol.h"
 #include "router/protocols/amqp10/protocol.h"
 #include "router/protocols/mqtt/protocol.h"
 #include "router/protocols/stomp/protocol.h"
+#include "router/protocols/zmq/client_output.h"
+#include "router/router.h"
 
 namespace segue::router {
 
@@ -63,19 +76,14 @@ ZmqSocket::Options node_socket(const ClusterConfig& config) {
 /// Returns null unless the listener is for WebSocket.
 std::shared_ptr<tcp::WebSocketOptions> websocket_options(const ClusterConfig& config,
                                                          const ListenerConfig& listener) {
-  if (!listener.websocket) return nullptr;
-  tcp::WebSocketOptions options{
-      {"mqtt", "mqttv3.1"}, config.mqtt.allowed_origins, "mqtt.allowed_origins"};
-  std::string_view anonymous_user = config.mqtt.anonymous_user;
-  if (listener.protocol == "stomp") {
-    options = {.subprotocols = {"v12.stomp", "v11.stomp", "v10.stomp"},
-               .allowed_origins = config.stomp.allowed_origins,
-               .origins_key = "stomp.allowed_origins",
-               .is_text = true};
-    anonymous_user = config.stomp.anonymous_user;
-  }
+  if (listener.websocket == nullptr) return nullptr;
+  const WebSocketSettings settings = listener.websocket(config);
+  tcp::WebSocketOptions options{.subprotocols = settings.subprotocols,
+                                .allowed_origins = settings.allowed_origins,
+                                .origins_key = fmt::format("{}.allowed_origins", listener.protocol),
+                                .is_text = settings.is_text};
   // Any page can make a browser connect to its own machine, and present its user's certificate.
-  const bool needs_password = config.security.require_login && anonymous_user.empty() &&
+  const bool needs_password = config.security.require_login && !settings.allows_anonymous &&
                               !(listener.tls && config.tls.require_client_certificate);
   if (options.allowed_origins.empty() && needs_password) {
     options.allowed_origins = {"*"};
@@ -89,21 +97,115 @@ std::shared_ptr<tcp::WebSocketOptions> websocket_options(const ClusterConfig& co
 }  // namespace
 
 std::uint64_t reserved_descriptors(const RouterConfig& self, std::size_t nodes) {
-  const std::size_t listeners = !self.http_listen.empty() + !self.https_listen.empty();
+  const auto listeners = static_cast<std::size_t>(
+      std::ranges::count(enabled_listeners(self), "http", &ListenerConfig::protocol));
   return 48 + 8 * nodes + listeners * api::ManagementServer::max_connections(self) +
          (self.metrics_listen.empty() ? 0 : metrics::Exporter::kDescriptors);
 }
 
 Status check_certificate(const ClusterConfig& config, const std::string& id) {
   for (const RouterConfig& router : config.routers) {
-    if (!router.uses_tls() || (!id.empty() && router.id != id)) continue;
+    if (!uses_tls(router) || (!id.empty() && router.id != id)) continue;
     return tcp::load_certificate(config.tls).status();
   }
   return {};
 }
 
-RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& router_id,
-                             ServiceLoop& loop, LocalNode local_node)
+class RouterProcessImpl final : public RouterProcess, private ClientOutput {
+ public:
+  RouterProcessImpl(const ClusterConfig& config, const std::string& router_id, ServiceLoop& loop,
+                    LocalNode local_node);
+
+  Status start() override;
+  void run_iteration() override;
+  void serve_node_frames() override;
+  Duration idle_time() const override;
+  /// Waits up to timeouts.shutdown for in-flight publishes to be confirmed and API requests to be
+  /// answered, and then disconnects the clients. A second call ends the wait.
+  void stop(int signal) override;
+  bool is_finished() const override { return state_ == State::kFinished; }
+  Status reload(const ClusterConfig& config) override;
+  void on_memory_measured(MemoryUse use) override {
+    router_.on_memory_measured(use.live, use.resident);
+  }
+  std::uint64_t load_bytes() const override;
+  std::string why_not_ready() override { return std::string(router_.why_not_ready()); }
+  std::unique_ptr<metrics::Snapshot> snapshot() override { return router_.snapshot(); }
+  std::uint64_t session_bytes() const override { return router_.session_bytes(); }
+
+ private:
+  enum class State {
+    kServing,
+    kDraining,   // publishes and requests are being finished
+    kLingering,  // the clients of wire protocols may read the reason for the close, and answer
+    kFinished,
+  };
+
+  bool send(std::string_view peer, std::string header, const std::vector<SharedBytes>& bodies,
+            bool with_bodies, ZmqSocket::Bound bound) override;
+  std::uint64_t received_bytes(const std::string& peer) override {
+    return clients_.received_bytes(peer);
+  }
+  SocketEnds ends(std::string_view peer) override { return clients_.ends(peer); }
+  std::uint64_t unsent_bytes(std::string_view peer) override { return clients_.unsent_bytes(peer); }
+  void disconnect(std::string_view peer) override { clients_.close(peer); }
+  void set_logged_in(std::string_view peer, bool logged_in) override {
+    clients_.set_logged_in(peer, logged_in);
+  }
+  void extend_login(std::string_view peer, Duration extra) override {
+    clients_.extend_login(peer, extra);
+  }
+  void renew_login(std::string_view peer) override { clients_.renew_login(peer); }
+  std::unique_ptr<LinkTransport> connect(const std::string& endpoint);
+  /// Returns the number of file descriptors that client connections may use.
+  std::size_t client_descriptors(std::size_t nodes) const;
+  /// Logs if descriptors or memory allow fewer sessions than limits.max_sessions.
+  void report_session_limits();
+  /// Passes frames from ZeroMQ clients to the router. Returns true if more may be waiting.
+  bool read_client_frames(TimePoint now);
+  void tick();
+  void add_listener(const ListenerType& type, const std::string& bound);
+  void report_listeners();
+  Status load_certificate(const ClusterConfig& config);
+  /// Opens a listener of the API or of a wire protocol, and returns its bound address.
+  Result<std::string> bind(const ListenerConfig& listener);
+  Status listen(const ListenerConfig& listener);
+  void continue_shutdown(TimePoint now);
+
+  const ClusterConfig& config_;
+  const RouterConfig& self_;
+  const LocalNode local_node_;
+  Logger& log_;
+  const Clock& clock_;
+  Poller& poller_;
+  SystemRandom random_;
+  ZmqContext context_;
+  Listener clients_;
+  Router router_;
+  NodeLinks nodes_;
+  TimePoint next_tick_{};
+  bool has_more_input_ = false;
+  State state_ = State::kServing;
+  TimePoint state_deadline_{};  // of kDraining and kLingering
+  std::vector<v1::Listener> listeners_;
+  std::int64_t certificate_expires_ms_ = 0;
+  bool has_seen_users_ = false;
+  Mailbox mailbox_;
+  tcp::SocketSet sockets_{mailbox_, poller_,
+                          [this](tcp::SocketEvent& event) { router_.on_socket_event(event); }};
+  WorkerPool background_{kMaxBackgroundTasks};
+  api::ManagementServer management_;
+  tcp::Server tcp_;  // last, so that it stops before its handlers are destroyed
+};
+
+std::unique_ptr<RouterProcess> RouterProcess::create(const ClusterConfig& config,
+                                                     const std::string& router_id,
+                                                     ServiceLoop& loop, LocalNode local_node) {
+  return std::make_unique<RouterProcessImpl>(config, router_id, loop, std::move(local_node));
+}
+
+RouterProcessImpl::RouterProcessImpl(const ClusterConfig& config, const std::string& router_id,
+                                     ServiceLoop& loop, LocalNode local_node)
     : config_(config),
       self_(*config.find_router(router_id)),
       local_node_(std::move(local_node)),
@@ -121,7 +223,7 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
                   mailbox_.post(finish);
                 });
               }),
-      nodes_(config, router_id, router_, std::bind_front(&RouterProcess::connect, this), clock_,
+      nodes_(config, router_id, router_, std::bind_front(&RouterProcessImpl::connect, this), clock_,
              random_, log_),
       management_(
           self_,
@@ -138,19 +240,17 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
   poller_.add_fd(mailbox_.fd());
 }
 
-RouterProcess::~RouterProcess() = default;
-
-std::unique_ptr<LinkTransport> RouterProcess::connect(const std::string& endpoint) {
+std::unique_ptr<LinkTransport> RouterProcessImpl::connect(const std::string& endpoint) {
   if (local_node_.connect && endpoint == local_node_.endpoint) return local_node_.connect();
   return std::make_unique<ZmqLinkTransport>(context_, poller_, endpoint, node_socket(config_),
                                             &config_.security.cluster_keys);
 }
 
-std::size_t RouterProcess::client_descriptors(std::size_t nodes) const {
+std::size_t RouterProcessImpl::client_descriptors(std::size_t nodes) const {
   return descriptors_for_connections(reserved_descriptors(self_, nodes) + local_node_.descriptors);
 }
 
-void RouterProcess::report_session_limits() {
+void RouterProcessImpl::report_session_limits() {
   const std::uint32_t max_sessions = config_.limits.max_sessions;
   if (const std::size_t limit = client_descriptors(config_.nodes.size()); limit < max_sessions) {
     log_.warn("fd_limit_low", {{"connections", limit},
@@ -165,17 +265,15 @@ void RouterProcess::report_session_limits() {
   }
 }
 
-Status RouterProcess::start() {
+Status RouterProcessImpl::start() {
   report_session_limits();
   if (!self_.plain_listen.empty()) SEGUE_RETURN_IF_ERROR(clients_.bind(self_.plain_listen));
   SEGUE_RETURN_IF_ERROR(clients_.bind(self_.listen, config_.security.router_keys));
   SEGUE_RETURN_IF_ERROR(load_certificate(config_));
   tcp_.set_trusted_proxies(tcp::TrustedProxies(config_.security.trusted_proxies));
-  for (const ListenerConfig& listener : self_.listeners()) {
-    if (listener.protocol != "http") SEGUE_RETURN_IF_ERROR(listen(listener));
-  }
-  SEGUE_RETURN_IF_ERROR(
-      management_.start(config_, tcp_, std::bind_front(&RouterProcess::add_listener, this)));
+  management_.start(config_, tcp_);
+  for (const ListenerConfig& listener : enabled_listeners(self_))
+    SEGUE_RETURN_IF_ERROR(listen(listener));
   report_listeners();
   log_.info("router_started", {{"router", self_.id},
                                {"cluster", config_.cluster},
@@ -184,8 +282,8 @@ Status RouterProcess::start() {
   return Status::ok();
 }
 
-Status RouterProcess::load_certificate(const ClusterConfig& config) {
-  if (!self_.uses_tls()) return {};
+Status RouterProcessImpl::load_certificate(const ClusterConfig& config) {
+  if (!uses_tls(self_)) return {};
   SEGUE_ASSIGN_OR_RETURN(certificate, tcp::load_certificate(config.tls));
   tcp_.set_certificate(certificate, MemoryShares{self_.memory_limit}.handshake_bytes());
   certificate_expires_ms_ = certificate.expires_ms;
@@ -194,55 +292,60 @@ Status RouterProcess::load_certificate(const ClusterConfig& config) {
   return {};
 }
 
-void RouterProcess::add_listener(const std::string& protocol, const std::string& bound) {
+void RouterProcessImpl::add_listener(const ListenerType& type, const std::string& bound) {
   const std::size_t colon = bound.rfind(':');
   std::string host = bound.substr(0, colon);
   std::erase_if(host, [](char letter) { return letter == '[' || letter == ']'; });
   v1::Listener& listener = listeners_.emplace_back();
-  listener.set_protocol(protocol);
+  listener.set_protocol(std::string(type.reported_name));
   listener.set_ip_address(host);
   listener.set_port(static_cast<std::uint32_t>(std::stoul(bound.substr(colon + 1))));
 }
 
-void RouterProcess::report_listeners() {
+void RouterProcessImpl::report_listeners() {
   for (v1::Listener& listener : listeners_) {
-    const bool uses_tls =
-        listener.protocol().starts_with("https") || listener.protocol().ends_with("/ssl");
-    if (uses_tls) listener.set_certificate_expires_ms(certificate_expires_ms_);
+    const auto type =
+        std::ranges::find(listener_types(), listener.protocol(), &ListenerType::reported_name);
+    if (type->tls) listener.set_certificate_expires_ms(certificate_expires_ms_);
   }
   router_.set_listeners(listeners_);
 }
 
-Status RouterProcess::listen(const ListenerConfig& listener) {
+Result<std::string> RouterProcessImpl::bind(const ListenerConfig& listener) {
   const auto transport = listener.tls ? tcp::Transport::kTls : tcp::Transport::kPlain;
+  if (listener.protocol == "http") return management_.listen(listener.address, transport);
   auto wanted = tcp::ClientCertificate::kRequired;
   if (!config_.tls.require_client_certificate) {
     // A browser that is asked for a certificate prompts its user.
-    wanted =
-        listener.websocket ? tcp::ClientCertificate::kIgnored : tcp::ClientCertificate::kOptional;
+    wanted = listener.websocket != nullptr ? tcp::ClientCertificate::kIgnored
+                                           : tcp::ClientCertificate::kOptional;
   }
-  SEGUE_ASSIGN_OR_RETURN(
-      bound, tcp_.listen(listener.address, listener.protocol, sockets_, transport, wanted,
-                         websocket_options(config_, listener)));
+  return tcp_.listen(listener.address, listener.protocol, sockets_, transport, wanted,
+                     websocket_options(config_, listener));
+}
+
+Status RouterProcessImpl::listen(const ListenerConfig& listener) {
+  SEGUE_ASSIGN_OR_RETURN(bound, bind(listener));
   const std::string protocol(listener.protocol);
   log_.info(protocol + "_listening", {{"listener", listener.name}, {"address", bound}});
-  add_listener(std::string(listener.reported_name), bound);
+  add_listener(listener, bound);
   if (!listener.tls && !is_local_endpoint("tcp://" + listener.address)) {
-    log_.warn(protocol + "_not_encrypted",
-              {{"address", listener.address},
-               {"advice", fmt::format("passwords cross the network in clear; use {}s_listen",
-                                      listener.name)}});
+    log_.warn(
+        protocol + "_not_encrypted",
+        {{"address", listener.address},
+         {"advice", fmt::format("passwords cross the network in clear; use {}s_listen{}",
+                                listener.name, protocol == "http" ? " or a TLS proxy" : "")}});
   }
   return {};
 }
 
-bool RouterProcess::send(std::string_view peer, std::string header,
-                         const std::vector<SharedBytes>& bodies, bool with_bodies,
-                         ZmqSocket::Bound bound) {
+bool RouterProcessImpl::send(std::string_view peer, std::string header,
+                             const std::vector<SharedBytes>& bodies, bool with_bodies,
+                             ZmqSocket::Bound bound) {
   return clients_.send(peer, std::move(header), bodies, with_bodies, bound);
 }
 
-void RouterProcess::run_iteration() {
+void RouterProcessImpl::run_iteration() {
   const TimePoint now = clock_.now();
   has_more_input_ = read_client_frames(now);
   has_more_input_ |= nodes_.poll(now);
@@ -256,7 +359,7 @@ void RouterProcess::run_iteration() {
   if (state_ != State::kServing) continue_shutdown(now);
 }
 
-bool RouterProcess::read_client_frames(TimePoint now) {
+bool RouterProcessImpl::read_client_frames(TimePoint now) {
   WireMessage message;
   for (int frames = 0; frames < kMaxClientFramesPerIteration; ++frames) {
     if (!clients_.receive(message)) return false;
@@ -266,7 +369,7 @@ bool RouterProcess::read_client_frames(TimePoint now) {
   return true;
 }
 
-void RouterProcess::serve_node_frames() {
+void RouterProcessImpl::serve_node_frames() {
   if (state_ == State::kFinished) return;
   const TimePoint now = clock_.now();
   has_more_input_ |= nodes_.poll(now);
@@ -274,23 +377,23 @@ void RouterProcess::serve_node_frames() {
   if (state_ != State::kServing) continue_shutdown(now);
 }
 
-void RouterProcess::tick() {
+void RouterProcessImpl::tick() {
   router_.on_tick();
   if (router_.catalog().state().users().count() > 0 && !std::exchange(has_seen_users_, true))
     warn_of_open_node_ports(config_, log_);
   clients_.set_max_connections(router_.share_descriptors(client_descriptors(nodes_.size())));
 }
 
-Duration RouterProcess::idle_time() const {
+Duration RouterProcessImpl::idle_time() const {
   if (has_more_input_ || router_.has_pending_work() || sockets_.has_pending_work()) return {};
   return std::min({next_tick_, nodes_.next_timer(), router_.next_timer()}) - clock_.now();
 }
 
-std::uint64_t RouterProcess::load_bytes() const {
+std::uint64_t RouterProcessImpl::load_bytes() const {
   return kSessionBytes * router_.session_count();
 }
 
-Status RouterProcess::reload(const ClusterConfig& config) {
+Status RouterProcessImpl::reload(const ClusterConfig& config) {
   // Only this step can fail, so it comes first.
   SEGUE_RETURN_IF_ERROR(load_certificate(config));
   tcp_.set_trusted_proxies(tcp::TrustedProxies(config.security.trusted_proxies));
@@ -300,7 +403,7 @@ Status RouterProcess::reload(const ClusterConfig& config) {
   return {};
 }
 
-void RouterProcess::stop(int signal) {
+void RouterProcessImpl::stop(int signal) {
   if (state_ == State::kDraining) state_deadline_ = {};
   if (state_ != State::kServing) return;
   log_.info("router_stopping", {{"signal", signal}, {"sessions", router_.session_count()}});
@@ -309,7 +412,7 @@ void RouterProcess::stop(int signal) {
   state_deadline_ = clock_.now() + config_.timeouts.shutdown;
 }
 
-void RouterProcess::continue_shutdown(TimePoint now) {
+void RouterProcessImpl::continue_shutdown(TimePoint now) {
   if (state_ == State::kDraining &&
       ((router_.drained() && management_.idle()) || now >= state_deadline_)) {
     router_.close_sessions();

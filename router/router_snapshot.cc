@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 
+#include "common/config/listeners.h"
 #include "common/monitoring/cluster_health.h"
 #include "common/proto_helpers/throttle.h"
 #include "common/text/enum_text.h"
@@ -39,8 +41,13 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
       ++by_protocol[session.identity().protocol];
   });
   report_.gauge("segue_router_protocol_sessions", "Open client sessions of each protocol.");
-  for (const char* protocol : {"amqp", "amqp10", "mqtt", "segue", "stomp"})
-    report_.add(by_protocol[protocol], {{"protocol", protocol}});
+  std::set<std::string_view> protocols = {"segue"};
+  for (const ListenerType& type : listener_types()) {
+    if (type.protocol != "http") protocols.insert(type.protocol);
+    if (!type.second_protocol.empty()) protocols.insert(type.second_protocol);
+  }
+  for (const std::string_view protocol : protocols)
+    report_.add(by_protocol[protocol], {{"protocol", std::string(protocol)}});
   auto throttled = publish.throttled_sessions();
   report_.gauge("segue_router_throttled_sessions",
                 "Sessions whose publishes are slowed or blocked.");

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
+#include <cctype>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
@@ -27,6 +27,7 @@
 #include "cli/terminal/table_output.h"
 #include "common/config/config_security.h"
 #include "common/config/config_values.h"
+#include "common/config/listeners.h"
 #include "common/definitions/definitions.h"
 #include "common/zmq/key_file.h"
 #include "segue/client.h"
@@ -37,15 +38,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr std::uint16_t kAmqpPort = 5672;
-constexpr std::uint16_t kConsolePort = 15672;
 constexpr std::uint16_t kMetricsPort = 15692;
-// A protocol's listeners, by name.
-using Ports = std::array<std::pair<std::string_view, std::uint16_t>, 4>;
-constexpr Ports kMqttPorts = {
-    {{"mqtt", 1883}, {"mqtts", 8883}, {"web_mqtt", 15675}, {"web_mqtts", 15676}}};
-constexpr Ports kStompPorts = {
-    {{"stomp", 61613}, {"stomps", 61614}, {"web_stomp", 15674}, {"web_stomps", 15673}}};
 
 constexpr const char* kUpDescription =
     "Runs one router and several nodes on this machine until Ctrl-C, for development and testing. "
@@ -357,14 +350,11 @@ class UpCommand final : public Command {
     plan.replicas = static_cast<std::uint32_t>(*replicas_);
     if (etcd_) plan.etcd_url = etcd_->url;
     // A cluster with its own endpoint runs beside others, so it leaves the default ports to them.
-    plan.listeners["http"] = http_.value_or(free_listen_address(endpoint_ ? 0 : kConsolePort));
-    plan.listeners["amqp"] = free_listen_address(endpoint_ ? 0 : kAmqpPort);
-    const auto add_listeners = [&](const Ports& ports) {
-      for (const auto& [name, port] : ports)
-        plan.listeners.emplace(name, free_listen_address(endpoint_ ? 0 : port));
-    };
-    add_listeners(kMqttPorts);
-    if (stomp_) add_listeners(kStompPorts);
+    for (const ListenerType& type : listener_types()) {
+      if (!type.in_local_cluster || (type.protocol == "stomp" && !stomp_)) continue;
+      plan.listeners.emplace(type.name, free_listen_address(endpoint_ ? 0 : type.port));
+    }
+    if (http_) plan.listeners["http"] = *http_;
     plan.tls = true;
     plan.metrics_port = endpoint_ ? 0 : kMetricsPort;
     SEGUE_ASSIGN_OR_RETURN(yaml, cluster_yaml(plan));
@@ -495,38 +485,34 @@ class UpCommand final : public Command {
                : fmt::format("{}://{}/", listener == "metrics" ? "http" : listener, address);
   }
 
-  std::string console_line(const RouterConfig& router, const LocalCluster& cluster) const {
-    std::string url = listener_url(cluster, router.id, "http", router.http_listen);
-    if (url.empty()) url = listener_url(cluster, router.id, "https", router.https_listen);
-    if (url.empty()) return "";
-    const bool replaced = !config_ && !endpoint_ && !http_ && router.http_listen.ends_with(":0");
-    return fmt::format("\nConsole: {}{}", url, replaced ? " (port 15672 is in use)" : "");
+  // Returns a note if the listener could not get its usual port, or else "".
+  std::string port_note(const ListenerConfig& listener) const {
+    const bool is_chosen = config_ || endpoint_ || (http_ && listener.protocol == "http");
+    if (is_chosen || !listener.address.ends_with(":0")) return "";
+    return fmt::format(" (port {} is in use)", listener.port);
   }
 
-  std::string amqp_line(const RouterConfig& router, const LocalCluster& cluster) const {
-    std::string url = listener_url(cluster, router.id, "amqp", router.amqp_listen);
-    if (url.empty()) url = listener_url(cluster, router.id, "amqps", router.amqps_listen);
-    if (url.empty()) return "";
-    const bool replaced = !config_ && !endpoint_ && router.amqp_listen.ends_with(":0");
-    return fmt::format("\nAMQP:    {}%2F{}", url, replaced ? " (port 5672 is in use)" : "");
-  }
-
-  std::string listener_lines(const char* label, const Ports& ports, const RouterConfig& router,
-                             const LocalCluster& cluster) const {
-    const std::vector<ListenerConfig> listeners = router.listeners();
-    std::string out;
-    for (const auto& [name, port] : ports) {
-      const auto listener = std::ranges::find(listeners, name, &ListenerConfig::name);
-      if (listener == listeners.end()) continue;
-      std::string url = listener_url(cluster, router.id, std::string(name), listener->address);
-      if (url.empty()) continue;
-      if (listener->websocket)
-        url = (listener->tls ? "wss" : "ws") + url.substr(name.size()) + "ws";
-      const bool replaced = !config_ && !endpoint_ && listener->address.ends_with(":0");
-      out += fmt::format("\n{:9}{}{}", out.empty() ? label : "", url,
-                         replaced ? fmt::format(" (port {} is in use)", port) : "");
+  // Returns one line for each listener. AMQP and the console get only their first one.
+  std::string listener_lines(const RouterConfig& router, const LocalCluster& cluster) const {
+    std::string lines;
+    std::string_view previous;  // the protocol of the last line
+    for (const ListenerConfig& listener : enabled_listeners(router)) {
+      const bool is_first = listener.protocol != previous;
+      const bool is_amqp = listener.protocol == "amqp";
+      const bool is_console = listener.protocol == "http";
+      std::string url =
+          listener_url(cluster, router.id, std::string(listener.name), listener.address);
+      if (url.empty() || (!is_first && (is_amqp || is_console))) continue;
+      previous = listener.protocol;
+      if (is_amqp) url += "%2F";
+      if (listener.websocket != nullptr)
+        url = (listener.tls ? "wss" : "ws") + url.substr(listener.name.size()) + "ws";
+      std::string label = fmt::format("{}:", listener.protocol);
+      for (char& letter : label) letter = static_cast<char>(std::toupper(letter));
+      if (is_console) label = "Console:";
+      lines += fmt::format("\n{:9}{}{}", is_first ? label : "", url, port_note(listener));
     }
-    return out;
+    return lines;
   }
 
   void print_ready(Console& console, const ClusterConfig& config,
@@ -551,10 +537,7 @@ class UpCommand final : public Command {
     if (!endpoint_ && !config_ && router != kDefaultRouter) {
       out += " (port 5680 is in use)";
     }
-    out += amqp_line(config.routers.front(), cluster);
-    out += listener_lines("MQTT:", kMqttPorts, config.routers.front(), cluster);
-    out += listener_lines("STOMP:", kStompPorts, config.routers.front(), cluster);
-    out += console_line(config.routers.front(), cluster);
+    out += listener_lines(config.routers.front(), cluster);
     if (login_refused_) {
       console.write(out + "\n\nPress Ctrl-C to stop the cluster.\n");
       console.flush();

@@ -11,6 +11,7 @@
 
 #include "cli/terminal/console.h"
 #include "common/config/config_values.h"
+#include "common/config/listeners.h"
 #include "common/json/reader/json_input.h"
 #include "common/zmq/name_lookup.h"
 
@@ -116,10 +117,12 @@ Result<std::string> full_endpoint(std::string text) {
 std::string wrong_port_hint(const std::vector<std::string>& routers) {
   for (const std::string& router : routers) {
     const std::string port = router.substr(router.rfind(':') + 1);
-    const bool amqp = port == "5672" || port == "5671";
-    if (!amqp && port != "15672" && port != "15671") continue;
-    return fmt::format("port {} is normally for {}; {}", port,
-                       amqp ? "AMQP clients" : "the web console", kRightPort);
+    for (const ListenerType& type : listener_types()) {
+      const bool amqp = type.protocol == "amqp";
+      if (port != std::to_string(type.port) || (!amqp && type.protocol != "http")) continue;
+      return fmt::format("port {} is normally for {}; {}", port,
+                         amqp ? "AMQP clients" : "the web console", kRightPort);
+    }
   }
   return {};
 }

@@ -7,6 +7,7 @@
 
 #include "cli/setup/bundle.h"
 #include "common/config/config_values.h"
+#include "common/config/listeners.h"
 
 namespace segue::cli {
 
@@ -65,20 +66,14 @@ void place_single_broker(JsonValue& config, const ClusterConfig& broker, const s
   JsonValue& router = config["routers"][0];
   move_member(router, host, "5680");
   const std::string everywhere = all_interfaces(host);
-  for (const ListenerConfig& listener : broker.routers.front().listeners()) {
+  for (const ListenerConfig& listener : enabled_listeners(broker.routers.front())) {
     router[fmt::format("{}_listen", listener.name)] =
         make_address("", everywhere, port_of(listener.address));
-  }
-  // Each protocol in use also gets its listener with TLS.
-  for (const auto& [name, port] : {std::pair("amqp", "5671"),
-                                   {"http", "15671"},
-                                   {"mqtt", "8883"},
-                                   {"web_mqtt", "15676"},
-                                   {"stomp", "61614"},
-                                   {"web_stomp", "15673"}}) {
-    if (std::ranges::count(broker.routers.front().listeners(), name, &ListenerConfig::name) > 0)
-      set_default(router, fmt::format("{}s_listen", name).c_str(),
-                  make_address("", everywhere, port));
+    if (listener.tls) continue;
+    // Each protocol in use also gets its listener with TLS.
+    const ListenerType& secure = listener_type(fmt::format("{}s", listener.name));
+    set_default(router, fmt::format("{}_listen", secure.name).c_str(),
+                make_address("", everywhere, std::to_string(secure.port)));
   }
 
   JsonValue& node = config["nodes"][0];

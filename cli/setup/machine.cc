@@ -14,6 +14,7 @@
 
 #include "cli/local_cluster/child_process.h"
 #include "cli/setup/bundle.h"
+#include "common/config/listeners.h"
 
 namespace segue::cli {
 
@@ -89,7 +90,8 @@ bool is_own_host(const std::string& host) {
 
 std::vector<std::string> listen_ports(const RouterConfig& router) {
   std::vector<std::string> addresses = {router.listen, router.plain_listen, router.metrics_listen};
-  for (const ListenerConfig& listener : router.listeners()) addresses.push_back(listener.address);
+  for (const ListenerConfig& listener : enabled_listeners(router))
+    addresses.push_back(listener.address);
   return tcp_ports(addresses);
 }
 

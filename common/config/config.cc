@@ -80,28 +80,6 @@ std::string NodeConfig::marker_path(std::string_view name) const {
   return fmt::format("{}.{}", directory.string(), name);
 }
 
-std::vector<ListenerConfig> RouterConfig::listeners() const {
-  std::vector<ListenerConfig> all = {
-      {"http", "http", "http", false, false, http_listen},
-      {"https", "http", "https", true, false, https_listen},
-      {"amqp", "amqp", "amqp", false, false, amqp_listen},
-      {"amqps", "amqp", "amqp/ssl", true, false, amqps_listen},
-      {"mqtt", "mqtt", "mqtt", false, false, mqtt_listen},
-      {"mqtts", "mqtt", "mqtt/ssl", true, false, mqtts_listen},
-      {"web_mqtt", "mqtt", "http/web-mqtt", false, true, web_mqtt_listen},
-      {"web_mqtts", "mqtt", "https/web-mqtt", true, true, web_mqtts_listen},
-      {"stomp", "stomp", "stomp", false, false, stomp_listen},
-      {"stomps", "stomp", "stomp/ssl", true, false, stomps_listen},
-      {"web_stomp", "stomp", "http/web-stomp", false, true, web_stomp_listen},
-      {"web_stomps", "stomp", "https/web-stomp", true, true, web_stomps_listen}};
-  std::erase_if(all, [](const ListenerConfig& listener) { return listener.address.empty(); });
-  return all;
-}
-
-bool RouterConfig::uses_tls() const {
-  return std::ranges::any_of(listeners(), &ListenerConfig::tls);
-}
-
 const RouterConfig* ClusterConfig::find_router(std::string_view id) const {
   return find_by_id(routers, id);
 }

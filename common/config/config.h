@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -20,16 +21,6 @@ namespace segue {
 /// The value of `memory_limit: auto` until load_server_config() replaces it with a size.
 inline constexpr std::uint64_t kAutoMemoryLimit = UINT64_MAX;
 
-/// One of a router's TCP listeners.
-struct ListenerConfig {
-  std::string_view name;  // the configuration key without "_listen"
-  std::string_view protocol;
-  std::string_view reported_name;  // in the cluster's status, as in RabbitMQ
-  bool tls;
-  bool websocket;
-  std::string address;
-};
-
 /// A process that clients connect to.
 struct RouterConfig {
   std::string id;
@@ -37,24 +28,9 @@ struct RouterConfig {
   std::string listen;             // bind address; defaults to the endpoint
   std::string plain_listen = {};  // optional second bind address, which is never encrypted
   std::uint64_t memory_limit = 512ull << 20;  // defaults to the cluster-wide limit
-  // The TCP listeners, as host:port. An empty address disables the listener.
-  std::string http_listen = {};
-  std::string https_listen = {};
-  std::string metrics_listen = {};
-  std::string amqp_listen = {};
-  std::string amqps_listen = {};
-  std::string mqtt_listen = {};
-  std::string mqtts_listen = {};
-  std::string web_mqtt_listen = {};
-  std::string web_mqtts_listen = {};
-  std::string stomp_listen = {};
-  std::string stomps_listen = {};
-  std::string web_stomp_listen = {};
-  std::string web_stomps_listen = {};
-
-  /// Returns the enabled listeners for HTTP and the wire protocols, except metrics_listen.
-  std::vector<ListenerConfig> listeners() const;
-  bool uses_tls() const;
+  std::string metrics_listen = {};            // host:port, or empty for no metrics
+  // The host:port of the listeners in listeners.h, by name. An empty address disables a listener.
+  std::map<std::string, std::string, std::less<>> listen_addresses = {};
 };
 
 /// A node: a server process that stores queues and their messages.

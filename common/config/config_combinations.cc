@@ -4,6 +4,7 @@
 
 #include "common/config/config_reader.h"
 #include "common/config/config_values.h"
+#include "common/config/listeners.h"
 #include "common/text/number_format.h"
 
 namespace segue {
@@ -156,7 +157,7 @@ void check_certificate(const ConfigReader& reader, const ClusterConfig& config,
   }
   if (reader.has("tls.certificate_file") && reader.has("tls.key_file")) return;
   for (std::size_t i = 0; i < config.routers.size(); ++i) {
-    for (const ListenerConfig& listener : config.routers[i].listeners()) {
+    for (const ListenerConfig& listener : enabled_listeners(config.routers[i])) {
       if (!listener.tls) continue;
       const std::string path = fmt::format("routers[{}].{}_listen", i, listener.name);
       problems.add(reader.position(path), path, "requires tls.certificate_file and tls.key_file");

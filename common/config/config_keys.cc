@@ -3,9 +3,11 @@
 #include <fmt/core.h>
 #include <algorithm>
 #include <array>
+#include <deque>
 
 #include "common/base/ids.h"
 #include "common/config/config_values.h"
+#include "common/config/listeners.h"
 #include "common/text/ip_address.h"
 
 namespace segue {
@@ -30,7 +32,7 @@ constexpr std::uint64_t kDay = 24 * kHour;
 
 constexpr std::uint64_t kNone = 0;  // placeholder for the min and max of non-numeric keys
 
-// path, type, required, default, min, max, choices, description, field
+// path, type, required, default, min, max, choices, description, accessor
 constexpr auto kKeys = std::to_array<ConfigKey>({
     {"cluster", kId, true, "", kNone, kNone, "",
      "Cluster name. A node refuses to open data that belongs to another cluster.",
@@ -72,46 +74,6 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"routers[].memory_limit", kSize, false, "", 64 * kMiB, 16 * kTiB, "",
      "Memory limit of this router. Defaults to the cluster-wide memory_limit, but at least 256MiB.",
      SEGUE_ELEMENT_FIELD(routers, memory_limit)},
-    {"routers[].amqp_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for AMQP 0-9-1 and 1.0, without TLS. Beyond loopback it requires "
-     "security.require_login. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, amqp_listen)},
-    {"routers[].amqps_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for AMQP 0-9-1 and 1.0, with TLS. Requires tls.certificate_file and tls.key_file. "
-     "By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, amqps_listen)},
-    {"routers[].mqtt_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for MQTT clients, without TLS. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, mqtt_listen)},
-    {"routers[].mqtts_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for MQTT clients, with TLS. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, mqtts_listen)},
-    {"routers[].web_mqtt_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for MQTT over WebSocket at the path /ws, without TLS. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, web_mqtt_listen)},
-    {"routers[].web_mqtts_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for MQTT over WebSocket at the path /ws, with TLS. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, web_mqtts_listen)},
-    {"routers[].stomp_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for STOMP clients, without TLS. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, stomp_listen)},
-    {"routers[].stomps_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for STOMP clients, with TLS. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, stomps_listen)},
-    {"routers[].web_stomp_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for STOMP over WebSocket at the path /ws, without TLS. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, web_stomp_listen)},
-    {"routers[].web_stomps_listen", kAddress, false, "", kNone, kNone, "",
-     "Address for STOMP over WebSocket at the path /ws, with TLS. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, web_stomps_listen)},
-    {"routers[].http_listen", kAddress, false, "", kNone, kNone, "",
-     "Address of the management API and the web console, without TLS. Beyond loopback it requires "
-     "security.require_login. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, http_listen)},
-    {"routers[].https_listen", kAddress, false, "", kNone, kNone, "",
-     "Address of the management API and the web console, with TLS. Requires tls.certificate_file "
-     "and tls.key_file. By default there is none.",
-     SEGUE_ELEMENT_FIELD(routers, https_listen)},
     {"routers[].metrics_listen", kAddress, false, "", kNone, kNone, "",
      "Address of /metrics, /healthz and /readyz, which need no login. By default there is none.",
      SEGUE_ELEMENT_FIELD(routers, metrics_listen)},
@@ -465,6 +427,22 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_FIELD(logging.format)},
 });
 
+/// The keys above, and one key for each listener.
+struct AllKeys {
+  AllKeys() {
+    for (const ListenerType& type : listener_types()) {
+      const std::string& path = texts.emplace_back(fmt::format("routers[].{}_listen", type.name));
+      const std::string& description =
+          texts.emplace_back(fmt::format("{} By default there is none.", type.description));
+      keys.insert(std::ranges::find(keys, "routers[].metrics_listen", &ConfigKey::path),
+                  {path, kAddress, false, "", kNone, kNone, "", description, nullptr, type.name});
+    }
+  }
+
+  std::deque<std::string> texts;  // owns the strings that the listeners' keys point to
+  std::vector<ConfigKey> keys{kKeys.begin(), kKeys.end()};
+};
+
 std::string format_number(const ConfigKey& key, std::uint64_t number) {
   switch (key.type) {
     case kSize:
@@ -601,8 +579,14 @@ std::string_view unit_of(ConfigType type) {
 
 }  // namespace
 
+ConfigField ConfigKey::field(ClusterConfig& config, std::size_t element) const {
+  if (listener.empty()) return accessor(config, element);
+  return &config.routers.at(element).listen_addresses[std::string(listener)];
+}
+
 std::span<const ConfigKey> config_keys() {
-  return kKeys;
+  static const AllKeys all;
+  return all.keys;
 }
 
 Status set_config_value(const ConfigKey& key, std::string_view text, ClusterConfig& config,

@@ -51,10 +51,15 @@ struct ConfigKey {
   std::uint64_t max;
   std::string_view choices;  // the allowed words of a kChoice key, e.g. "text|json"
   std::string_view description;
-  ConfigField (*field)(ClusterConfig& config, std::size_t element);
+  // A key has either an accessor or the name of a row of listener_types().
+  ConfigField (*accessor)(ClusterConfig& config, std::size_t element);
+  std::string_view listener = {};
+
+  /// Returns the member of `config` that stores the value. See set_config_value() for `element`.
+  ConfigField field(ClusterConfig& config, std::size_t element) const;
 };
 
-/// Returns all keys in documentation order.
+/// Returns all keys, including those of the listeners. The keys of a section are adjacent.
 std::span<const ConfigKey> config_keys();
 
 /// Parses `text` and stores it in `config`. For keys under `routers` and `nodes`, `element` selects

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/config/config_values.h"
+#include "common/config/listeners.h"
 #include "common/process/regular_file.h"
 #include "common/zmq/curve_keys.h"
 #include "common/zmq/key_file.h"
@@ -54,7 +55,7 @@ Status check_exposure(const ClusterConfig& config) {
     if (!router.plain_listen.empty() && !is_local_endpoint(router.plain_listen)) {
       return exposed_listener(router.id, router.plain_listen, "remove plain_listen");
     }
-    for (const ListenerConfig& listener : router.listeners()) {
+    for (const ListenerConfig& listener : enabled_listeners(router)) {
       if (security.require_login || is_local_endpoint("tcp://" + listener.address)) continue;
       return exposed_listener(router.id, listener.address, "set security.require_login");
     }

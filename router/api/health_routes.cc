@@ -5,6 +5,7 @@
 #include <map>
 
 #include "common/base/clock.h"
+#include "common/config/listeners.h"
 #include "common/text/number_format.h"
 #include "router/api/routes.h"
 
@@ -73,19 +74,22 @@ Reply check_port(Call& call) {
   return ok(JsonWriter().begin_object().field("status", "ok").field("port", port).end_object());
 }
 
+/// Returns the name under which the router reports the listener that a client calls `name`.
+std::string_view reported_listener_name(std::string_view name) {
+  // Aliases have no punctuation, so that amqp10 also stands for amqp1.0 and amqp1-0.
+  std::string alias(name);
+  std::erase_if(alias, [](char letter) { return letter == '.' || letter == '-' || letter == '_'; });
+  for (const ListenerType& type : listener_types()) {
+    if (!alias.empty() && std::ranges::count(type.aliases, alias) > 0) return type.reported_name;
+  }
+  return name;
+}
+
 Reply check_protocols(Call& call) {
-  // The keys have no punctuation, so that amqp10 also stands for amqp1.0 and amqp1-0.
-  static const std::map<std::string, std::string> kAliases = {
-      {"amqp091", "amqp"},          {"amqp10", "amqp"},      {"amqps", "amqp/ssl"},
-      {"management", "http"},       {"httpapi", "http"},     {"mqtts", "mqtt/ssl"},
-      {"webmqtt", "http/web-mqtt"}, {"stomps", "stomp/ssl"}, {"webstomp", "http/web-stomp"}};
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   const std::string wanted = lower_case(call["protocols"]);
   for (const std::string_view name : split(wanted, ',')) {
-    std::string key(name);
-    std::erase_if(key, [](char letter) { return letter == '.' || letter == '-' || letter == '_'; });
-    const auto alias = kAliases.find(key);
-    const std::string protocol = alias == kAliases.end() ? std::string(name) : alias->second;
+    const std::string_view protocol = reported_listener_name(name);
     if (std::ranges::count(answering_router(status).listeners(), protocol,
                            &v1::Listener::protocol) == 0) {
       return check_result(fmt::format("the router has no listener for {}", in_quotes(name)));

@@ -8,6 +8,7 @@
 
 #include "common/base/checksum.h"
 #include "common/config/config_values.h"
+#include "common/config/listeners.h"
 #include "common/process/descriptor_limit.h"
 #include "common/sockets/connection_guard.h"
 #include "router/api/embedded_files.h"
@@ -103,8 +104,7 @@ ManagementServer::ManagementServer(const RouterConfig& self, PostToRouter post, 
       budget_(std::make_shared<RequestBudget>(kMaxApiRequests,
                                               MemoryShares{self.memory_limit}.api_bytes())) {}
 
-Status ManagementServer::start(const ClusterConfig& config, tcp::Server& server,
-                               const OnListening& on_listening) {
+void ManagementServer::start(const ClusterConfig& config, tcp::Server& server) {
   server_ = &server;
   const OauthConfig& oauth = config.oauth;
   security_policy_ = kContentSecurityPolicy;
@@ -119,28 +119,20 @@ Status ManagementServer::start(const ClusterConfig& config, tcp::Server& server,
   }
   login_settings_ = settings.end_object().take();
   reload(config);
-  if (!self_.http_listen.empty() && !is_local_endpoint("tcp://" + self_.http_listen)) {
-    log_.warn(
-        "http_not_encrypted",
-        {{"address", self_.http_listen},
-         {"advice", "passwords cross the network in clear; use https_listen or a TLS proxy"}});
-  }
-  SEGUE_RETURN_IF_ERROR(listen("http", self_.http_listen, tcp::Transport::kPlain, on_listening));
-  return listen("https", self_.https_listen, tcp::Transport::kTls, on_listening);
 }
 
 void ManagementServer::reload(const ClusterConfig& config) {
   const std::lock_guard lock(hosts_mutex_);
   hosts_ = config.http.allowed_hosts;
-  for (std::string_view address : {self_.endpoint, self_.http_listen, self_.https_listen}) {
+  const std::string plain = listen_address(self_, "http");
+  const std::string secure = listen_address(self_, "https");
+  for (std::string_view address : {self_.endpoint, plain, secure}) {
     if (address.starts_with("tcp://")) address.remove_prefix(6);
     if (!address.starts_with('*')) hosts_.emplace_back(address.substr(0, address.rfind(':')));
   }
 }
 
-Status ManagementServer::listen(const char* listener, const std::string& address,
-                                tcp::Transport transport, const OnListening& on_listening) {
-  if (address.empty()) return {};
+Result<std::string> ManagementServer::listen(const std::string& address, tcp::Transport transport) {
   http::Limits limits;
   limits.max_connections = max_connections(self_);
   limits.max_body_bytes = MemoryShares{self_.memory_limit}.upload_bytes();
@@ -153,10 +145,7 @@ Status ManagementServer::listen(const char* listener, const std::string& address
       send(std::move(response));
     });
   };
-  SEGUE_ASSIGN_OR_RETURN(bound, http::listen(*server_, address, limits, handler, transport));
-  log_.info("http_listening", {{"listener", listener}, {"address", bound}});
-  on_listening(listener, bound);
-  return {};
+  return http::listen(*server_, address, limits, handler, transport);
 }
 
 bool ManagementServer::accepts_host(const http::Request& request) {

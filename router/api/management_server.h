@@ -32,11 +32,11 @@ class ManagementServer {
   /// `self` and `log` must outlive this object.
   ManagementServer(const RouterConfig& self, PostToRouter post, Logger& log);
 
-  using OnListening = std::function<void(const char* protocol, const std::string& bound)>;
-
-  /// Opens the router's http_listen and https_listen on `server`. Returns INVALID_CONFIG if an
-  /// address cannot be bound. Requires that `server` has its certificate.
-  Status start(const ClusterConfig& config, tcp::Server& server, const OnListening& on_listening);
+  /// Prepares to serve requests on `server`.
+  void start(const ClusterConfig& config, tcp::Server& server);
+  /// Opens a listener and returns its bound address, or INVALID_CONFIG if it cannot be bound.
+  /// Requires start(), and for TLS that the server has its certificate.
+  Result<std::string> listen(const std::string& address, tcp::Transport transport);
   /// Applies the allowed hosts.
   void reload(const ClusterConfig& config);
   /// Returns true if every complete request that has logged in has sent its response.
@@ -45,8 +45,6 @@ class ManagementServer {
  private:
   struct Job;
 
-  Status listen(const char* listener, const std::string& address, tcp::Transport transport,
-                const OnListening& on_listening);
   void handle(http::Request request, const http::Respond& respond);
   bool accepts_host(const http::Request& request);
   void log_in(const std::shared_ptr<Job>& job, Credentials credentials);
