@@ -10,9 +10,16 @@
 #include <utility>
 
 #include "common/config/config_security.h"
+#include "common/metrics/histogram.h"
 #include "common/process/descriptor_limit.h"
+#include "common/zmq/listener.h"
+#include "common/zmq/zmq_socket.h"
+#include "node/base/peer/local_links.h"
+#include "node/catalog/catalog_fetcher.h"
 #include "node/catalog/first_start.h"
 #include "node/cluster/etcd/etcd_store.h"
+#include "node/node.h"
+#include "node/node_platform.h"
 #include "node/node_snapshot.h"
 #include "storage/directory/damaged_directory.h"
 
@@ -82,7 +89,96 @@ ExitCode failure_of(const Status& status) {
 
 }  // namespace
 
-NodeProcess::NodeProcess(Node::Environment environment, ServiceLoop& loop)
+class NodeProcessImpl final : public NodeProcess, private NodePlatform {
+ public:
+  NodeProcessImpl(Node::Environment environment, ServiceLoop& loop);
+
+  Status start(const StartupPolicy& policy, ExitCode& failure) override;
+  Status recover(bool accept_loss, ExitCode& failure) override;
+  void finish() override;
+
+  void run_iteration() override;
+  Duration idle_time() const override;
+  /// A second call skips the checkpoints, so that the next start replays the WAL.
+  void stop(int signal) override;
+  bool is_finished() const override { return node_.reactor().is_finished(); }
+  Status reload(const ClusterConfig& config) override;
+  void on_memory_measured(MemoryUse use) override;
+  /// Returns the memory that the node counts for messages.
+  std::uint64_t load_bytes() const override { return node_.memory().message_bytes(); }
+  std::string why_not_ready() override;
+  std::unique_ptr<metrics::Snapshot> snapshot() override;
+
+  bool leads_catalog() override { return node_.catalog().leads(); }
+  void stop_writing_inline() override { node_.disk().stop_writing_inline(); }
+  bool was_woken_alone() const override {
+    return poller_.ready().size() == 1 && poller_.ready()[0].fd == wakeup_.fd() &&
+           poller_.sockets_are_idle();
+  }
+  std::function<std::unique_ptr<LinkTransport>()> local_connector() override {
+    return [this] { return local_links_.connect(); };
+  }
+  bool has_local_requests() const override { return local_links_.has_requests(); }
+  bool has_local_replies() const override { return local_links_.has_replies(); }
+
+ private:
+  ServerTransport& server() override { return local_links_; }
+  std::unique_ptr<LinkTransport> connect(const std::string& endpoint) override;
+  Result<storage::OpenedDisk> open_disk(storage::DiskOptions options,
+                                        const ShardsReady& shards_ready,
+                                        const Replay& replay) override;
+  Result<PackedEntries> peek_catalog(const std::string& path) override;
+  Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) override;
+
+  Status open_data(const StartupPolicy& policy);
+  Status recover_data(bool accept_loss);
+  CatalogFetcher catalog_fetcher();
+  /// Waits between attempts to fetch the catalog. If the cluster has refused this node, passes
+  /// `reason` on to everyone who connects, so that `segue node add` can report it.
+  void pause_first_start(const Status& reason, Duration duration);
+  /// Binds the listener, unless it is already bound or has no address.
+  Status bind();
+  Status listen();
+  /// Follows changes of the members and users, and updates `readiness_problem_`.
+  void check_cluster();
+  /// Records that the node has left its cluster, so that it never starts a new one by accident.
+  void note_removal();
+  std::unique_ptr<RecordStore> open_record_store(const ClusterConfig& config) override;
+
+  const ClusterConfig& config_;
+  const NodeConfig& self_;
+  storage::FileSystem& files_;
+  const Clock& system_clock_;
+  Random& random_;
+  Logger& log_;
+  ServiceLoop& loop_;
+  Poller& poller_;
+  ZmqContext context_;
+  Wakeup wakeup_;
+  Listener listener_;
+  ZmqServerTransport remote_links_{listener_};
+  LocalLinks local_links_{remote_links_};
+  bool bound_ = false;
+  bool accepts_loss_ = false;
+  bool is_busy_ = true;
+  bool has_seen_users_ = false;
+  TimePoint next_check_{};
+  std::string readiness_problem_;  // as of the last check
+  metrics::Histogram wal_syncs_;
+  Node node_;
+};
+
+std::unique_ptr<NodeProcess> NodeProcess::create(const ClusterConfig& config, const std::string& id,
+                                                 std::vector<DefinitionsDocument>&& definitions,
+                                                 storage::FileSystem& files, Random& random,
+                                                 ServiceLoop& loop) {
+  return std::make_unique<NodeProcessImpl>(
+      Node::Environment{config, id, std::move(definitions), files, loop.system_clock(), random,
+                        loop.log()},
+      loop);
+}
+
+NodeProcessImpl::NodeProcessImpl(Node::Environment environment, ServiceLoop& loop)
     : config_(environment.config),
       self_(*config_.find_node(environment.id)),
       files_(environment.files),
@@ -96,15 +192,15 @@ NodeProcess::NodeProcess(Node::Environment environment, ServiceLoop& loop)
   poller_.add_fd(wakeup_.fd());
 }
 
-std::unique_ptr<LinkTransport> NodeProcess::connect(const std::string& endpoint) {
+std::unique_ptr<LinkTransport> NodeProcessImpl::connect(const std::string& endpoint) {
   if (endpoint == self_.endpoint) return local_links_.connect();
   return std::make_unique<ZmqLinkTransport>(context_, poller_, endpoint, socket_options(config_),
                                             &config_.security.cluster_keys);
 }
 
-Result<storage::OpenedDisk> NodeProcess::open_disk(storage::DiskOptions options,
-                                                   const ShardsReady& shards_ready,
-                                                   const Replay& replay) {
+Result<storage::OpenedDisk> NodeProcessImpl::open_disk(storage::DiskOptions options,
+                                                       const ShardsReady& shards_ready,
+                                                       const Replay& replay) {
   options.reserves_on_demand = true;
   // With several replicas, an old copy catches up from the others.
   if (config_.replication.factor == 1) options.outer_log_ends = self_.marker_path("log_ends");
@@ -114,20 +210,20 @@ Result<storage::OpenedDisk> NodeProcess::open_disk(storage::DiskOptions options,
   return storage::open_disk_data_center(files_, std::move(options), shards_ready, replay);
 }
 
-Result<PackedEntries> NodeProcess::peek_catalog(const std::string& path) {
+Result<PackedEntries> NodeProcessImpl::peek_catalog(const std::string& path) {
   return storage::CatalogDb::peek(files_, path);
 }
 
-Result<std::unique_ptr<storage::CatalogDb>> NodeProcess::open_catalog(const std::string& path) {
+Result<std::unique_ptr<storage::CatalogDb>> NodeProcessImpl::open_catalog(const std::string& path) {
   return storage::CatalogDb::open(path);
 }
 
-std::unique_ptr<RecordStore> NodeProcess::open_record_store(const ClusterConfig& config) {
+std::unique_ptr<RecordStore> NodeProcessImpl::open_record_store(const ClusterConfig& config) {
   return std::make_unique<EtcdStore>(config.replication.etcd, config.cluster,
                                      [this] { wakeup_.signal(); });
 }
 
-Status NodeProcess::start(const StartupPolicy& policy, ExitCode& failure) {
+Status NodeProcessImpl::start(const StartupPolicy& policy, ExitCode& failure) {
   const Status opened = open_data(policy);
   failure = failure_of(opened);
   SEGUE_RETURN_IF_ERROR(opened);
@@ -135,19 +231,19 @@ Status NodeProcess::start(const StartupPolicy& policy, ExitCode& failure) {
   return listen();
 }
 
-Status NodeProcess::recover(bool accept_loss, ExitCode& failure) {
+Status NodeProcessImpl::recover(bool accept_loss, ExitCode& failure) {
   accepts_loss_ = accept_loss;
   Status recovered = recover_data(accept_loss);
   failure = failure_of(recovered);
   return recovered;
 }
 
-Status NodeProcess::open_data(const StartupPolicy& policy) {
+Status NodeProcessImpl::open_data(const StartupPolicy& policy) {
   if (storage::is_partly_set_aside(files_, self_.data_dir)) {
     SEGUE_RETURN_IF_ERROR(storage::set_data_aside(files_, self_.data_dir));
   }
   Result<std::optional<FetchedCatalog>> first_catalog = std::optional<FetchedCatalog>();
-  const auto pause = std::bind_front(&NodeProcess::pause_first_start, this);
+  const auto pause = std::bind_front(&NodeProcessImpl::pause_first_start, this);
   if (policy.has_missed_replication(self_, files_, log_, pause)) {
     log_.info("joining_replicated_cluster",
               {{"detail",
@@ -178,7 +274,7 @@ Status NodeProcess::open_data(const StartupPolicy& policy) {
   return {};
 }
 
-Status NodeProcess::recover_data(bool accept_loss) {
+Status NodeProcessImpl::recover_data(bool accept_loss) {
   const bool empty = has_no_data(files_, self_);
   if (empty && !accept_loss)
     return lost_data_error(self_, "--recover-catalog cannot recover messages");
@@ -189,12 +285,12 @@ Status NodeProcess::recover_data(bool accept_loss) {
   return node_.recover(std::move(source).value(), accept_loss);
 }
 
-CatalogFetcher NodeProcess::catalog_fetcher() {
+CatalogFetcher NodeProcessImpl::catalog_fetcher() {
   return CatalogFetcher({config_, node_.outgoing_link(), socket_options(config_), context_,
                          system_clock_, random_, log_, has_removed_marker(files_, self_)});
 }
 
-void NodeProcess::pause_first_start(const Status& reason, Duration duration) {
+void NodeProcessImpl::pause_first_start(const Status& reason, Duration duration) {
   loop_.on_starting("waiting to join the cluster: " + reason.message());
   const bool refused = reason.code() == Code::kNotAllowed;
   if (refused) (void)bind();  // listen() reports a failure
@@ -210,7 +306,7 @@ void NodeProcess::pause_first_start(const Status& reason, Duration duration) {
   }
 }
 
-Status NodeProcess::bind() {
+Status NodeProcessImpl::bind() {
   if (bound_ || self_.listen.empty()) return {};
   SEGUE_RETURN_IF_ERROR(make_socket_directory(self_.listen));
   SEGUE_RETURN_IF_ERROR(listener_.bind(self_.listen, config_.security.cluster_keys));
@@ -218,7 +314,7 @@ Status NodeProcess::bind() {
   return {};
 }
 
-Status NodeProcess::listen() {
+Status NodeProcessImpl::listen() {
   SEGUE_RETURN_IF_ERROR(bind());
   check_cluster();
   log_.info("node_ready", {{"node", self_.id},
@@ -228,21 +324,21 @@ Status NodeProcess::listen() {
   return {};
 }
 
-void NodeProcess::run_iteration() {
+void NodeProcessImpl::run_iteration() {
   if (poller_.may_be_ready(wakeup_.fd())) wakeup_.clear();
   Reactor& reactor = node_.reactor();
   is_busy_ = reactor.run_iteration();
   if (reactor.now() >= next_check_ && !reactor.is_stopping()) check_cluster();
 }
 
-Duration NodeProcess::idle_time() const {
+Duration NodeProcessImpl::idle_time() const {
   const Reactor& reactor = node_.reactor();
   // A stopping node may no longer read its links.
   const bool has_input = local_links_.has_frames() && !reactor.is_stopping();
   return is_busy_ || has_input ? Duration::zero() : reactor.idle_time();
 }
 
-void NodeProcess::finish() {
+void NodeProcessImpl::finish() {
   node_.reactor().finish();
   listener_.set_linger(std::chrono::milliseconds(200));
   if (node_.catalog().was_removed()) note_removal();
@@ -250,7 +346,7 @@ void NodeProcess::finish() {
   log_.flush();
 }
 
-void NodeProcess::note_removal() {
+void NodeProcessImpl::note_removal() {
   if (const std::string path = self_.data_dir + "/quarantine"; files_.exists(path)) {
     log_.warn("quarantine_left_behind",
               {{"path", path},
@@ -263,11 +359,11 @@ void NodeProcess::note_removal() {
   }
 }
 
-std::string NodeProcess::why_not_ready() {
+std::string NodeProcessImpl::why_not_ready() {
   return node_.reactor().is_stopping() ? "shutting down" : readiness_problem_;
 }
 
-void NodeProcess::check_cluster() {
+void NodeProcessImpl::check_cluster() {
   next_check_ = node_.reactor().now() + kCheckInterval;
   readiness_problem_ = node_.replicator().readiness_problem();
   listener_.set_max_connections(connection_limit(node_.catalog().members().size()));
@@ -275,23 +371,23 @@ void NodeProcess::check_cluster() {
     warn_of_open_node_ports(config_, log_);
 }
 
-void NodeProcess::on_memory_measured(MemoryUse use) {
+void NodeProcessImpl::on_memory_measured(MemoryUse use) {
   node_.memory().on_memory_measured(use.live);
   node_.reactor().set_resident_bytes(use.resident);
 }
 
-std::unique_ptr<metrics::Snapshot> NodeProcess::snapshot() {
+std::unique_ptr<metrics::Snapshot> NodeProcessImpl::snapshot() {
   return std::make_unique<NodeSnapshot>(node_, config_, self_, wal_syncs_);
 }
 
-Status NodeProcess::reload(const ClusterConfig& config) {
+Status NodeProcessImpl::reload(const ClusterConfig& config) {
   if (node_.reactor().is_stopping()) return Status(Code::kNotAllowed, "the node is shutting down");
   if (bound_) listener_.set_keys(config.security.cluster_keys);
   node_.set_limits(config);
   return {};
 }
 
-void NodeProcess::stop(int signal) {
+void NodeProcessImpl::stop(int signal) {
   is_busy_ = true;
   Reactor& reactor = node_.reactor();
   if (reactor.is_stopping()) return reactor.skip_checkpoints();

@@ -18,6 +18,7 @@
 #include "common/proto_helpers/protobuf_setup.h"
 #include "common/service/service_loop.h"
 #include "node/base/exit_codes.h"
+#include "node/catalog/definitions_at_start.h"
 #include "node/catalog/first_administrator.h"
 #include "node/node_process.h"
 #include "node/startup_policy.h"
@@ -142,8 +143,8 @@ constexpr std::string_view kNoDirectoryAdvice =
     "the data directory cannot be created: set storage.data_dir, or the node's own data_dir, to a "
     "path that this user can write to";
 
-int run(ClusterConfig& config, const StartupPolicy& policy,
-        Result<std::vector<DefinitionsDocument>> loaded, const Arguments& arguments) {
+int run(ClusterConfig& config, const StartupPolicy& policy, const Result<LoadedDefinitions>& loaded,
+        const Arguments& arguments) {
   if (raise_descriptor_limit() < kMinDescriptors) {
     return fail(kExitConfig, out_of_descriptors().message());
   }
@@ -155,12 +156,11 @@ int run(ClusterConfig& config, const StartupPolicy& policy,
   const NodeConfig& self = *config.find_node(arguments.id);
   const bool recovers = arguments.recover_catalog || arguments.accept_data_loss;
   std::vector<DefinitionsDocument> definitions;
-  if (loaded) definitions.swap(*loaded);
-  std::optional<NodeProcess> node;
+  if (loaded) definitions.swap(**loaded);
+  std::unique_ptr<NodeProcess> node;
   ExitCode failure{};
   const auto start = [&] {
-    node.emplace(Node::Environment{config, arguments.id, definitions, files, clock, random, log},
-                 loop);
+    node = NodeProcess::create(config, arguments.id, std::vector(definitions), files, random, loop);
     return recovers ? node->recover(arguments.accept_data_loss, failure)
                     : node->start(policy, failure);
   };
@@ -210,12 +210,13 @@ int report_start_failure(const Status& reason, ExitCode failure, const ClusterCo
   return no_directory ? kExitConfig : failure;
 }
 
-Result<std::vector<DefinitionsDocument>> load_definitions(
-    const ClusterConfig& config, const std::vector<std::string>& more_files) {
+Result<LoadedDefinitions> load_definitions(const ClusterConfig& config,
+                                           const std::vector<std::string>& more_files) {
   std::vector<std::string> paths = config.definitions;
   paths.insert(paths.end(), more_files.begin(), more_files.end());
   SEGUE_ASSIGN_OR_RETURN(administrator, first_administrator(process_environment()));
-  return load_definitions_documents(paths, std::move(administrator));
+  SEGUE_ASSIGN_OR_RETURN(documents, load_definitions_documents(paths, std::move(administrator)));
+  return std::make_shared<std::vector<DefinitionsDocument>>(std::move(documents));
 }
 
 int run_program(int argc, char** argv) {
@@ -247,7 +248,7 @@ int run_program(int argc, char** argv) {
     std::printf("%s is valid: %s\n", arguments.config.c_str(), config->summary().c_str());
     return kExitOk;
   }
-  return run(*config, *policy, std::move(definitions), arguments);
+  return run(*config, *policy, definitions, arguments);
 }
 
 }  // namespace segue::node

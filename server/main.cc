@@ -75,7 +75,7 @@ std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
   return valid ? std::nullopt : std::optional(fail(node::kExitUsage, valid.message()));
 }
 
-int run(ClusterConfig& config, std::vector<node::DefinitionsDocument> definitions,
+int run(ClusterConfig& config, const node::LoadedDefinitions& definitions,
         const Arguments& arguments) {
   if (raise_descriptor_limit() <
       node::kMinDescriptors + router::reserved_descriptors(config.routers.front(), 1)) {
@@ -91,29 +91,29 @@ int run(ClusterConfig& config, std::vector<node::DefinitionsDocument> definition
   const std::unique_ptr<node::StartupPolicy> policy = node::StartupPolicy::create(config);
 
   std::optional<node::StartupSignalGuard> signal_guard(std::in_place, loop.signals(), log);
-  node::NodeProcess node(
-      {config, node_id, std::move(definitions), files, loop.system_clock(), random, log}, loop);
+  const auto node =
+      node::NodeProcess::create(config, node_id, std::move(*definitions), files, random, loop);
   node::ExitCode failure = node::kExitUnavailable;
   // Listen before recovery, which can take longer than a liveness probe waits.
   Status started = loop.listen();
-  if (started) started = node.start(*policy, failure);
+  if (started) started = node->start(*policy, failure);
   signal_guard.reset();
   if (!started) return node::report_start_failure(started, failure, config, *policy, node_id, log);
   // A slow disk must not delay heartbeats, logins or the console.
-  node.stop_writing_inline();
+  node->stop_writing_inline();
 
-  auto router = std::make_unique<router::RouterProcess>(
+  auto router = router::RouterProcess::create(
       config, config.routers.front().id, loop,
-      router::LocalNode{config.nodes.front().endpoint, [&] { return node.local_links().connect(); },
+      router::LocalNode{config.nodes.front().endpoint, node->local_connector(),
                         node::kStorageDescriptors});
   if (started = router->start(); !started) {
     log.error("router_not_started", {{"router", config.routers.front().id}, {"reason", started}});
     log.flush();
     return node::kExitUnavailable;
   }
-  SingleNodeBroker broker(config, std::move(router), node);
+  SingleNodeBroker broker(config, std::move(router), *node);
   loop.run(broker);
-  node.finish();
+  node->finish();
   return node::kExitOk;
 }
 
@@ -128,7 +128,7 @@ int run_program(int argc, char** argv) {
     return fail(node::kExitConfig, valid.message());
   auto definitions = node::load_definitions(*config, arguments.definitions);
   if (!definitions) return fail(node::kExitConfig, definitions.status().message());
-  if (!arguments.check) return run(*config, *std::move(definitions), arguments);
+  if (!arguments.check) return run(*config, *definitions, arguments);
   std::printf("%s is valid: %s\n",
               arguments.config.empty() ? "the default configuration" : arguments.config.c_str(),
               config->summary().c_str());

@@ -17,7 +17,7 @@ class BrokerSnapshot final : public metrics::Snapshot {
       : router_(std::move(router)), node_(std::move(node)), node_id_(std::move(node_id)) {}
 
   // The router's snapshot is complete from the start.
-  bool collect() override { return node_->collect(); }
+  Step collect() override { return node_->collect(); }
   void write(metrics::Report& report) const override {
     if (router_ != nullptr) router_->write(report);
     metrics::Report of_node(node_id_);
@@ -40,7 +40,7 @@ void SingleNodeBroker::run_iteration() {
   if (!node_.was_woken_alone() || router_->idle_time() <= Duration::zero())
     router_->run_iteration();
   node_.run_iteration();
-  if (node_.local_links().has_replies()) router_->serve_node_frames();
+  if (node_.has_local_replies()) router_->serve_node_frames();
   // A node stops by itself when it is removed from its cluster, which ends the process.
   if (node_.is_finished()) router_->stop(/*signal=*/0);
   if (router_->is_finished()) stop_node();
@@ -61,8 +61,7 @@ void SingleNodeBroker::stop_node() {
   // A stopping node reads no frames, so let it take the router's last acks first. The iterations
   // are limited, because dead letters can keep the link busy.
   constexpr int kMaxIterations = 16;
-  for (int i = 0; i < kMaxIterations && node_.local_links().has_requests(); ++i)
-    node_.run_iteration();
+  for (int i = 0; i < kMaxIterations && node_.has_local_requests(); ++i) node_.run_iteration();
   for (const int signal : signals_) node_.stop(signal);
 }
 
