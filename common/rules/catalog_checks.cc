@@ -13,6 +13,7 @@
 #include "common/names/rabbitmq_names.h"
 #include "common/proto_helpers/error_cause.h"
 #include "common/routing/exchange_router.h"
+#include "common/rules/queue_kind.h"
 #include "common/text/suggestion.h"
 
 namespace segue {
@@ -348,37 +349,8 @@ Status check_queue(const v1::QueueDefinition& queue, bool lenient) {
                  ": the argument 'x-dead-letter-routing-key' needs 'x-dead-letter-exchange'; set "
                  "both (an empty string selects the default exchange)");
   }
-  if (is_set(queue, kMessageGroups) && number_of(queue, kMaxPriority)) {
-    return unmet(
-        object +
-        ": 'x-message-groups' and 'x-max-priority' contradict each other: the messages of a group "
-        "are delivered in order, and priorities would change it; set only one of them");
-  }
-  for (const QueueArgument* other : {&kMaxPriority, &kMessageGroups, &kFair, &kPartitions}) {
-    const std::int64_t neutral = other == &kPartitions ? 1 : 0;
-    if (is_set(queue, kLastValue) && (is_set(queue, *other) || number_of(queue, *other) > neutral))
-      return unmet(fmt::format(
-          "{}: 'x-last-value' cannot be combined with '{}', because a last-value queue keeps all "
-          "its messages in one sequence; set only one of them",
-          object, other->name));
-  }
-  if (number_of(queue, kPartitions) > 1 && forbids_partitions(queue)) {
-    return unmet(object +
-                 ": an exclusive or auto-delete queue, the queue of an MQTT session, or one with a "
-                 "single active consumer, cannot have 'x-partitions'; use 'x-message-groups' to "
-                 "keep keys in order");
-  }
-  if (is_set(queue, kFair) && number_of(queue, kMaxPriority)) {
-    return unmet(object +
-                 ": 'x-fair' and 'x-max-priority' contradict each other: both decide which message "
-                 "is delivered next; set only one of them");
-  }
-  if (is_set(queue, kMessageGroups) && number_of(queue, kRetryDelay)) {
-    return unmet(object +
-                 ": 'x-message-groups' and 'x-retry-delay' contradict each other: later messages "
-                 "of a group would overtake a message in retry backoff; set only one of them");
-  }
-  return {};
+  const std::string clash = decide_kind(queue).clash;
+  return clash.empty() ? Status() : unmet(fmt::format("{}: {}", object, clash));
 }
 
 Status check_binding(const std::string& type, const v1::BindingDefinition& binding) {

@@ -12,6 +12,7 @@
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
+#include "common/rules/queue_kind.h"
 
 namespace segue {
 namespace {
@@ -207,19 +208,19 @@ void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& d
     }
   };
   if (!has(kDeadLetterExchange)) drop(kDeadLetterRoutingKey);
-  if (forbids_partitions(definition) || queue.had_exclusive_consumer()) drop(kPartitions);
+  if (queue.had_exclusive_consumer()) drop(kPartitions);
   // MQTT requires one order, and allows a redelivery only after a reconnect.
   if (is_mqtt_session_queue(queue.name())) {
     for (const QueueArgument* reordering :
          {&kFair, &kMessageGroups, &kRetryDelay, &kDelayedRetryType, &kConsumerTimeout})
       drop(*reordering);
   }
-  if (is_set(definition, kLastValue)) {
-    for (const QueueArgument* argument : {&kFair, &kMessageGroups, &kKeySource}) drop(*argument);
-  }
-  if (number_of(definition, kMaxPriority)) drop(kFair);
-  if (number_of(definition, kMaxPriority) || number_of(queue, kRetryDelay)) drop(kMessageGroups);
-  if (is_set(definition, kMessageGroups)) drop(kRetryDelay);
+  // Groups exclude a backoff, but a policy must not displace the queue's own argument.
+  if (number_of(queue, kRetryDelay)) drop(kMessageGroups);
+  const KindDecision decision = decide_kind(definition);
+  for (const QueueArgument* argument : decision.excluded) drop(*argument);
+  // Other keys would make the stored messages replace each other.
+  if (decision.kind.is_last_value()) drop(kKeySource);
   if (!has(kRetryDelay)) {
     drop(kRetryDelayMax);
     drop(kRetryFactor);

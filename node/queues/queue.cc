@@ -37,7 +37,7 @@ bool holds_or_awaits(const Lane& lane) {
 
 /// Returns true if both priorities of a quorum queue have ready messages.
 bool priorities_compete(const Queue& queue) {
-  return queue.settings.quorum_priorities && !priority_lanes(queue).empty() &&
+  return queue.settings.kind.has_quorum_priorities() && !priority_lanes(queue).empty() &&
          queue.messages.has_deliverable() && queue.lanes.back()->messages.has_deliverable();
 }
 
@@ -91,8 +91,9 @@ std::span<Lane* const> Queue::fair_lanes() const {
 }
 
 void Queue::choose_append_lanes() {
-  if (appends_fair != settings.fair && !any_lane(*this, settings.fair, holds_or_awaits))
-    appends_fair = settings.fair;
+  if (appends_fair != settings.kind.is_fair() &&
+      !any_lane(*this, settings.kind.is_fair(), holds_or_awaits))
+    appends_fair = settings.kind.is_fair();
 }
 
 Queue::Turn Queue::next_lane_turn() {
@@ -149,7 +150,7 @@ void Queue::count_turn(const Lane& lane, std::uint32_t count) {
   if (is_fair_lane(lane.messages.id())) {
     last_fair_lane = static_cast<std::uint16_t>(priority_of_lane(lane.messages.id()));
   }
-  if (!settings.quorum_priorities || skips_turns(lane)) return;
+  if (!settings.kind.has_quorum_priorities() || skips_turns(lane)) return;
   round_position = (round_position + count) % (kHighDeliveriesPerNormal + 1);
 }
 

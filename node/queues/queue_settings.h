@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/messages/expiry.h"
 #include "common/messages/key_source.h"
+#include "common/rules/queue_kind.h"
 #include "node/queues/dedupe/dedupe_limits.h"
 #include "node/queues/messages/lazy.h"
 #include "segue/v1/catalog.pb.h"
@@ -51,19 +52,13 @@ struct RetryBackoff {
 
 /// A queue's arguments, parsed when the queue is defined or its definition changes.
 struct QueueSettings {
+  QueueKind kind;
   bool single_active_consumer = false;
   bool preempts_by_priority = false;  // a consumer of higher priority replaces the active one
-  bool message_groups = false;
-  bool fair = false;
   bool paused = false;
-  bool stream = false;
-  bool last_value = false;
   bool sealed = false;                   // a resize has replaced the queue with other partitions
   bool awaits_parents = false;           // delivers no key that older partitions may still have
   bool implicit_delivery_limit = false;  // true if no argument or policy sets `delivery_limit`
-  std::uint8_t max_priority = 0;         // 0 disables priorities
-  /// True if the queue has a normal and a high priority, which share the deliveries.
-  bool quorum_priorities = false;
   /// True if a message that a consumer requeues waits behind the other ready messages.
   bool requeues_at_back = false;
   /// Of every `rate_slots` deliveries that `max_delivery_rate` allows, a partition has the first
@@ -85,6 +80,9 @@ struct QueueSettings {
   DedupeLimits dedupe;
   Lazy<RetryBackoff> retry;
   Lazy<storage::GcOverrides> gc;  // overrides the node's gc.* settings
+
+  /// Returns true if the keys of the messages matter to this queue.
+  bool uses_keys() const { return key_source.allocated() || kind.has_groups() || kind.is_fair(); }
 };
 
 /// Parses the arguments of `definition`, which must already be validated.

@@ -21,7 +21,7 @@ void follow_traced(TraceTable::Entry& trace, const Lane& lane, Sequence sequence
                    v1::TraceEvent& event) {
   // Nothing settles the messages of a stream, and a delayed message is matched again when it is
   // due.
-  if (lane.queue_settings().stream || lane.schedule) return;
+  if (lane.queue_settings().kind.is_stream() || lane.schedule) return;
   const std::pair key(lane.messages.id(), sequence);
   if (trace.followed.size() < kMaxFollowedMessages || trace.followed.contains(key)) {
     trace.followed[key] = std::move(event);

@@ -15,12 +15,12 @@ namespace {
 constexpr std::uint32_t kQuorumHighPriority = 5;
 
 std::uint32_t priority_step(const QueueSettings& settings) {
-  return settings.quorum_priorities ? kQuorumHighPriority : 1;
+  return settings.kind.has_quorum_priorities() ? kQuorumHighPriority : 1;
 }
 
 /// Returns true if the batch's messages may go to other lanes than the queue's first.
 bool spreads_over_lanes(const Queue& queue, const MessageBatch& batch) {
-  return queue.appends_fair || (queue.settings.max_priority > 0 &&
+  return queue.appends_fair || (queue.settings.kind.max_priority > 0 &&
                                 batch.highest_priority() >= priority_step(queue.settings));
 }
 
@@ -30,7 +30,7 @@ std::size_t EnqueuePlan::quota_room(const Queue& queue) const {
   // Dead letters and due messages are stored already, and moving them lets consumers free space.
   // They may therefore use as many files again. Beyond that, only an empty queue gets another lane.
   if (!queue.messages.totals().files_fill_quota(from_client_ ? 1 : 2)) return SIZE_MAX;
-  if (!queue.settings.fair && !spreads_over_lanes(queue, *batch_)) return SIZE_MAX;
+  if (!queue.settings.kind.is_fair() && !spreads_over_lanes(queue, *batch_)) return SIZE_MAX;
   if (from_client_) return 0;
   bool is_empty = queue.ready() + queue.unacked() == 0;
   queue.each_lane([&](const Lane& lane) { is_empty = is_empty && !lane.awaits_commit(); });
@@ -113,7 +113,8 @@ bool EnqueuePlan::divert_delayed(Queue& queue, Positions& positions) {
       positions.empty() ? batch.count() : static_cast<std::uint32_t>(positions.size());
   for (std::uint32_t i = 0; i < count; ++i) {
     const std::uint32_t position = positions.empty() ? i : positions[i];
-    (batch.due(position, now) > now ? delayed : others).push_back(position);
+    Positions& part = batch.due(position, now) > now ? delayed : others;
+    part.push_back(position);
   }
   if (delayed.empty()) return true;
   add_to_lane(state_.lane_of(queue, delay_lane_id(queue.messages.id())), std::move(delayed), false);
@@ -129,7 +130,8 @@ void EnqueuePlan::add(Queue& queue, Positions positions, bool dead) {
   const auto lane_of = [&](std::uint32_t position) -> std::uint64_t {
     if (queue.appends_fair)
       return kFirstFairLane + keys_.of(position).find(*settings.key_source).hash % kFairLanes;
-    return std::min<std::uint32_t>(batch_->times(position).priority / step, settings.max_priority);
+    return std::min<std::uint32_t>(batch_->times(position).priority / step,
+                                   settings.kind.max_priority);
   };
   for (LanePositions& part : split_by_lane(*batch_, std::move(positions), lane_of)) {
     add_to_lane(state_.lane_of(queue, lane_id(queue.messages.id(), part.lane)),
@@ -167,7 +169,7 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   }
   const std::uint64_t backlog =
       messages.ready() + target.first.value - messages.window().end().value;
-  if (!lane.schedule && !queue.settings.stream && queue.has_consumers() &&
+  if (!lane.schedule && !queue.settings.kind.is_stream() && queue.has_consumers() &&
       backlog < kMarkedBacklog) {
     target.watermark = Sequence{proposed.next_sequence.value - 1};
   }
@@ -176,7 +178,8 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   // cause a later, confirmed message to be dropped as a duplicate. A stream would reuse an offset.
   const bool marks_earlier =
       target.watermark != Sequence{0} && proposed.watermark.next() < target.first;
-  const bool may_be_lost = skips_sync_ && !marks_earlier && !queue.dedupe && !queue.settings.stream;
+  const bool may_be_lost =
+      skips_sync_ && !marks_earlier && !queue.dedupe && !queue.settings.kind.is_stream();
   if (!may_be_lost) sync_ = sync_ || messages.durability() == QueueDurability::kSync;
   // If a consumer is waiting, such a message may be delivered before it is written to the WAL.
   const bool is_delivered_at_once = target.watermark != Sequence{0} && backlog == 0 && count == 1 &&

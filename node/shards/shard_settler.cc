@@ -243,7 +243,7 @@ void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
   }
   // Move the lane's cursor past the expired messages. Otherwise, a reader could still get them from
   // the stream cache.
-  if (lane.queue_settings().stream) (void)lane.messages.seek_head(context_.disk);
+  if (lane.queue_settings().kind.is_stream()) (void)lane.messages.seek_head(context_.disk);
   context_.queues.note_memory(lane);
 }
 
@@ -294,7 +294,11 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
     lane.messages.schedule_retry(sequences, until_ms);
     context_.queues.note_backoff(lane);
   } else {
-    at_back ? lane.messages.make_ready_at_back(sequences) : lane.messages.make_ready(sequences);
+    if (at_back) {
+      lane.messages.make_ready_at_back(sequences);
+    } else {
+      lane.messages.make_ready(sequences);
+    }
     on_requeued(lane, {&sequences, 1});
   }
   if (!logged) return;

@@ -215,7 +215,7 @@ void ShardStateMachine::become(Role next) {
   role_ = next;
 }
 
-bool ShardStateMachine::prepare_to_serve(const v1::ShardHandover* handover, std::size_t budget) {
+Step ShardStateMachine::prepare_to_serve(const v1::ShardHandover* handover, std::size_t budget) {
   SEGUE_CHECK(following());
   if (!preparation_ || preparation_->applied != applied_ || preparation_->handover != handover) {
     preparation_ = {applied_, handover};
@@ -228,16 +228,17 @@ bool ShardStateMachine::prepare_to_serve(const v1::ShardHandover* handover, std:
     const bool is_listed =
         position != at.positions.end() && position->second < handover->lanes_size();
     const v1::LaneHandover* saved = is_listed ? &handover->lanes(position->second) : nullptr;
-    if (!messages.prepare_to_serve(context_.disk, saved, context_.clock.wall_ms, at.progress,
-                                   budget))
-      return false;
+    const Step step = messages.prepare_to_serve(context_.disk, saved, context_.clock.wall_ms,
+                                                at.progress, budget);
+    if (step == Step::kRetryLater) return step;
   }
-  return true;
+  return Step::kDone;
 }
 
 void ShardStateMachine::start_serving(const v1::ShardHandover* handover,
                                       std::uint64_t min_dead_number) {
-  prepare_to_serve(handover, SIZE_MAX);
+  const Step prepared = prepare_to_serve(handover, SIZE_MAX);
+  SEGUE_CHECK(prepared == Step::kDone);
   preparation_.reset();
   become(Role::kServing);
   log_transient(false);
@@ -349,10 +350,10 @@ void ShardStateMachine::define(Queue& queue, const std::string& name, QueueDurab
   }
   define_dedupe(queue);
   define_lane(queue, durability, totals);
-  if (queue.settings.last_value && !queue.last_values)
+  if (queue.settings.kind.is_last_value() && !queue.last_values)
     context_.queues.make_index(queue, context_.memory.shares());
   // Earlier settings may have left messages in lanes that the current ones do not use.
-  const std::uint64_t max_priority = std::max<std::uint64_t>(queue.settings.max_priority, 1);
+  const std::uint64_t max_priority = std::max<std::uint64_t>(queue.settings.kind.max_priority, 1);
   for (std::uint64_t number = 1; number <= kLastLane;
        number = number == max_priority ? kDelayLane : number + 1) {
     Lane* lane = find_lane(lane_id(queue.messages.id(), number));
@@ -380,14 +381,14 @@ void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, Queu
   if (!first_time || !settings.gc->empty()) context_.disk.set_gc(messages.id(), *settings.gc);
   if (lane.schedule) return context_.queues.note_delay(lane);
   if (settings.ttl_ms) messages.expiry().set_initial_ttl(*settings.ttl_ms);
-  if (settings.stream) messages.expiry().set_max_age(settings.max_age_ms);
+  if (settings.kind.is_stream()) messages.expiry().set_max_age(settings.max_age_ms);
   if (messages.ready() > 0) context_.queues.note_expiring(lane, context_.clock.wall_ms);
   messages.track_ready_bytes(&context_.disk);
   define_groups(lane);
 }
 
 void ShardStateMachine::define_groups(Lane& lane) {
-  const bool wanted = lane.queue_settings().message_groups;
+  const bool wanted = lane.queue_settings().kind.has_groups();
   lane.messages.select_by_sequence(wanted);
   if (!wanted) lane.groups.reset();
   if (!wanted || lane.groups) return;
@@ -461,8 +462,8 @@ void ShardStateMachine::report_arrival(const Lane& lane, const EnqueueTarget& ta
   }
   activity.count(lane, Flow::kPublished, count, clock.now);
   const QueueSettings& settings = lane.queue_settings();
-  if (!settings.stream) activity.queue_published_at = clock.now;
-  if (settings.key_source.allocated() || settings.message_groups || settings.fair)
+  if (!settings.kind.is_stream()) activity.queue_published_at = clock.now;
+  if (settings.uses_keys())
     lane.parent->traffic.edit().keys.edit().add(*settings.key_source, keys, target.positions,
                                                 clock.now);
 }

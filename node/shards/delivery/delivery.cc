@@ -34,7 +34,7 @@ void Delivery::end_iteration() {
   for (Queue* queue : queues_.ready().take_all()) {
     if (iteration_messages_ >= kMessagesPerIteration || iteration_bytes_ >= kBytesPerIteration) {
       queues_.ready().add(*queue);  // out of budget: serve this queue in the next iteration
-    } else if (serve(*queue)) {
+    } else if (serve(*queue) == Step::kRetryLater) {
       served.push_back(queue);
     }
   }
@@ -47,38 +47,41 @@ void Delivery::on_tick() {
   }
 }
 
-bool Delivery::serve(Queue& queue) {
+Step Delivery::serve(Queue& queue) {
   queue_messages_ = 0;
   queue_bytes_ = 0;
   queues_.scans().refill();
-  bool more = gets_.serve(queue);
+  bool more = gets_.serve(queue) == Step::kDone;
   if (queue.waiting_ranges() > subscriptions_.max_ranges()) {
     paused_.insert(queue.messages.id());
     more = false;
   }
   const std::uint64_t allowance = queue.withholds_deliveries() ? 0 : rates_.allowance(queue);
   queue_limit_ = std::min(allowance, kQueueMessages);
-  more =
-      more && queue.readers && (queue.settings.stream ? serve_stream(queue) : serve_lanes(queue));
+  more = more && queue.readers;
+  if (more) {
+    const Step step = queue.settings.kind.is_stream() ? serve_stream(queue) : serve_lanes(queue);
+    more = step == Step::kRetryLater;
+  }
   send_frames();
   if (queue_messages_ == allowance) {
     if (queue.settings.max_delivery_rate > 0) paused_.insert(queue.messages.id());
     more = false;
   }
   if (queue.readers) queue.readers->sample_capacity(clock_.now);
-  if (!queue.settings.stream) look_ahead(queue.front_lane(), queue_messages_ > 0);
+  if (!queue.settings.kind.is_stream()) look_ahead(queue.front_lane(), queue_messages_ > 0);
   iteration_messages_ += queue_messages_;
   // Scanning a byte costs more than copying it.
   iteration_bytes_ += queue_bytes_ + queues_.scans().spent() * kQueueBytes / ScanBudget::kBytes;
   more = more || queues_.scans().exhausted();
   queues_.scans().refill();
-  return more;
+  return more ? Step::kRetryLater : Step::kDone;
 }
 
-bool Delivery::serve_lanes(Queue& queue) {
+Step Delivery::serve_lanes(Queue& queue) {
   slice_ = slice_for(queue);
   for (std::size_t stalls = 0; has_room();) {
-    if (queue.readers->ring.front() == nullptr) return false;
+    if (queue.readers->ring.front() == nullptr) return Step::kDone;
     const Queue::Turn turn = queue.next_turn();
     Lane& lane = turn.lane;
     const std::uint64_t before = queue_messages_;
@@ -90,9 +93,10 @@ bool Delivery::serve_lanes(Queue& queue) {
     // Another lane can have the turn if this one has turned out to be empty, or is a fair lane that
     // waits for the disk or for its groups' consumers.
     stalls = advanced ? 0 : stalls + 1;
-    if (!advanced && (&lane == &queue.front_lane() || stalls > queue.lanes.size())) return false;
+    if (!advanced && (&lane == &queue.front_lane() || stalls > queue.lanes.size()))
+      return Step::kDone;
   }
-  return true;
+  return Step::kRetryLater;
 }
 
 void Delivery::look_ahead(Lane& lane, bool has_delivered) {
@@ -190,7 +194,7 @@ void Delivery::add_to_frames(const LaneMessages& messages, Consumer& consumer, M
       open.frame.add(consumer.deliver(messages.id(), part, !consumer.no_ack()), messages, part);
       if (consumer.reports_positions()) open.frame.add_offsets(messages.id(), part);
       if (const QueueSettings& settings = consumer.queue()->settings;
-          settings.message_groups && !consumer.no_ack())
+          settings.kind.has_groups() && !consumer.no_ack())
         open.frame.add_keys(*settings.key_source, part);
       open.bytes += part.body_bytes() + count * header_bytes;
     }
@@ -270,31 +274,32 @@ bool Delivery::serve_group_slice(Queue& queue, const Queue::Turn& turn, Consumer
 
 // ---- Streams
 
-bool Delivery::serve_stream(Queue& stream) {
+Step Delivery::serve_stream(Queue& stream) {
   // Smaller turns would make the frames inefficient.
   constexpr std::uint64_t kMinTurnMessages = 512;
   ConsumerRing& ring = stream.readers->ring;
   const std::size_t readers = ring.front_group_size();
   bool more = false;
   for (std::size_t i = 0; i < readers; ++i) {
-    if (!has_room()) return true;
+    if (!has_room()) return Step::kRetryLater;
     Consumer& consumer = *ring.front();
     ring.rotate();
-    more |= serve_reader(stream, consumer, std::max(kQueueMessages / readers, kMinTurnMessages));
+    const std::uint64_t share = std::max(kQueueMessages / readers, kMinTurnMessages);
+    more |= serve_reader(stream, consumer, share) == Step::kRetryLater;
   }
-  return more;
+  return more ? Step::kRetryLater : Step::kDone;
 }
 
-bool Delivery::serve_reader(Queue& stream, Consumer& consumer, std::uint64_t limit) {
+Step Delivery::serve_reader(Queue& stream, Consumer& consumer, std::uint64_t limit) {
   StreamCursor& cursor = *consumer.stream();
   const std::uint64_t end = std::min(queue_messages_ + limit, queue_limit_);
   while (has_room() && queue_messages_ < end) {
-    if (pause_if_scattered(stream, consumer)) return false;
+    if (pause_if_scattered(stream, consumer)) return Step::kDone;
     auto [run, filtered] =
         read_stream(streams_, stream, cursor, static_cast<std::uint32_t>(end - queue_messages_),
                     queues_.scans());
     queue_messages_ += filtered;
-    if (run.count == 0 && filtered == 0) return false;
+    if (run.count == 0 && filtered == 0) return Step::kDone;
     if (run.count == 0) continue;
     run.count = std::max(1u, messages_within(run, run.count, kQueueBytes - queue_bytes_));
     const std::uint32_t admitted = consumer.admits(run);
@@ -309,10 +314,10 @@ bool Delivery::serve_reader(Queue& stream, Consumer& consumer, std::uint64_t lim
     }
     if (admitted < run.count || !consumer.has_credit()) {
       suspend(stream, consumer);
-      return false;
+      return Step::kDone;
     }
   }
-  return true;
+  return Step::kRetryLater;
 }
 
 }  // namespace segue::node

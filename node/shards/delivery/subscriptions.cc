@@ -75,7 +75,8 @@ Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number, const 
 
 void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) {
   if (held_.handle_command(peer, command)) return;
-  must_wait(command) ? held_.add(peer, command) : handle_command(peer, command);
+  if (must_wait(command)) return held_.add(peer, command);
+  handle_command(peer, command);
 }
 
 bool Subscriptions::must_wait(const v1::ConsumerCommand& command) {
@@ -278,7 +279,7 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
   auto& consumer = of.consumers[number];
   consumer = std::make_shared<Consumer>(peer, number, queue.messages.id(), queue.messages.shard());
   consumer->subscribe(queue, terms);
-  if (queue.settings.stream) consumer->read_stream(open_cursor(queue, terms.stream()));
+  if (queue.settings.kind.is_stream()) consumer->read_stream(open_cursor(queue, terms.stream()));
   if (terms.exclusive()) exclusively_consumed_.insert(queue.settings.public_id);
   consumer->attach_budget(of.budget, terms.session());
   QueueReaders& readers = queues_.make_readers(queue);
@@ -330,7 +331,8 @@ void Subscriptions::offer_active(Queue& queue) {
 
 void Subscriptions::after_change(Consumer& consumer) {
   if (Queue* queue = consumer.queue()) {
-    consumer.in_line_of() != nullptr ? offer_active(*queue) : offer(*queue, consumer);
+    if (consumer.in_line_of() != nullptr) return offer_active(*queue);
+    offer(*queue, consumer);
   } else if (consumer.stopped() && !consumer.queue_gone() && !holds_messages(consumer)) {
     forget(consumer);
   }
@@ -526,7 +528,7 @@ void Subscriptions::interrupt(PeerId peer, std::optional<ShardId> shard,
     if (const Queue* queue = queues_.find_queue(consumer->queue_id());
         queue != nullptr && !router.empty()) {
       // A cancelled consumer and a session's gets can own groups too.
-      if (queue->settings.message_groups && holds_messages(*consumer))
+      if (queue->settings.kind.has_groups() && holds_messages(*consumer))
         add_absent_owner(*consumer, router);
       if (consumer->queue() != nullptr) {
         awaited_.reserve(consumer->shard(), queue->messages.id(), router,
@@ -615,7 +617,7 @@ void Subscriptions::end_consumers_of(Queue& queue) {
 
 bool Subscriptions::awaits_group_owners(const Queue& queue) {
   const QueueId id = queue.messages.id();
-  if (!queue.settings.message_groups || !awaited_.awaits_role(queue.messages.shard(), id))
+  if (!queue.settings.kind.has_groups() || !awaited_.awaits_role(queue.messages.shard(), id))
     return false;
   if (queue.has_consumers() && queue.readers->consumers.begin()->second->displaces()) return false;
   undecided_.insert(id);
@@ -707,11 +709,11 @@ void Subscriptions::add_task(Consumer& consumer, IncrementalTaskQueue::Task work
   if (!busy_consumers_.try_emplace(&consumer, consumer.shared_from_this()).second) return;
   tasks_.add([this, &consumer](std::size_t& budget) {
     for (auto& works = consumer.tasks(); !works.empty(); works.pop_front()) {
-      if (!works.front()(budget)) return false;
+      if (works.front()(budget) == Step::kRetryLater) return Step::kRetryLater;
     }
     const auto kept = busy_consumers_.extract(&consumer);
     after_change(consumer);
-    return true;
+    return Step::kDone;
   });
 }
 
@@ -746,7 +748,7 @@ void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<Num
   add_task(consumer,
            [this, &consumer, all, timed_out, last_counted, last_sent](std::size_t& budget) {
              for (; all->next < all->numbers.size(); ++all->next) {
-               if (budget == 0) return false;
+               if (budget == 0) return Step::kRetryLater;
                if (timed_out && all->messages == 0)
                  report_timeout(consumer, all->numbers[all->next]);
                if (consumer.stream() != nullptr) consumer.stream()->has_skipped = true;
@@ -757,12 +759,12 @@ void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<Num
                } else {
                  release(runs, all->queues, /*unseen=*/all->numbers[all->next].first > last_sent);
                }
-               if (budget == 0) return false;
+               if (budget == 0) return Step::kRetryLater;
              }
              if (timed_out && all->messages > 0 && !all->queues.empty())
                log_timeout(consumer, *all->queues.begin(), all->messages);
              end_requeue(all->queues);
-             return true;
+             return Step::kDone;
            });
 }
 

@@ -84,7 +84,7 @@ void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const Queue& 
     return read(page, *queue.delay_lane);
   }
   // Messages that a quorum queue has stored with a high priority outlast a change of its settings.
-  std::uint64_t top = queue.settings.max_priority;
+  std::uint64_t top = queue.settings.kind.max_priority;
   if (queues_.find(lane_id(queue.messages.id(), 1)) != nullptr)
     top = std::max<std::uint64_t>(top, 1);
   const std::uint64_t last = queue.fair_lanes().empty() ? top : top + kFairLanes;

@@ -109,7 +109,7 @@ void add_lane_counters(const LaneMessages& lane, v1::QueueDescription& descripti
 
 /// Returns by how many offsets the slowest consumer of a stream is behind, or 0 for a queue.
 std::uint64_t max_lag(const Queue& queue) {
-  if (!queue.settings.stream || !queue.readers) return 0;
+  if (!queue.settings.kind.is_stream() || !queue.readers) return 0;
   const Sequence end = queue.messages.window().end();
   Sequence slowest = end;
   for (const auto& [key, consumer] : queue.readers->consumers)
@@ -205,7 +205,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
         fmt::format("no queue with id {} on this node; it was deleted or never declared", id));
     return output_.queue_reply(peer, std::move(reply), {});
   }
-  if (queue->settings.stream && (request.has_get() || request.has_purge())) {
+  if (queue->settings.kind.is_stream() && (request.has_get() || request.has_purge())) {
     *reply.mutable_error() = status_error(
         Code::kNotImplemented, queue->display_name(),
         fmt::format("queue {} is a stream, which {}", queue->display_name(),
@@ -241,7 +241,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
         break;
       describe(*queue, *reply.mutable_queue());
       if (const std::string& after = request.status().readers_after();
-          queue->settings.stream && !after.empty())
+          queue->settings.kind.is_stream() && !after.empty())
         list_readers(*queue, after, *reply.mutable_queue()->mutable_stream());
       if (request.status().diagnose()) {
         queue->traffic->keys->describe(clock_.now, *reply.mutable_queue());
@@ -298,14 +298,14 @@ void QueueRequests::purge(PeerId peer, std::uint64_t request_id, Queue& queue) {
   tasks_.add([this, purge](std::size_t& budget) { return advance_purge(*purge, budget); });
 }
 
-/// Continues a purge. Returns true when it is complete and the reply is scheduled.
-bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
+/// Continues a purge. Returns kDone when it is complete and the reply is scheduled.
+Step QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
   for (Purge::LaneRanges& part : purge.lanes) {
     Lane* lane = queues_.find(part.id);
     for (; lane != nullptr && !part.leaving.empty(); --budget) {
-      if (budget == 0) return false;
+      if (budget == 0) return Step::kRetryLater;
       const MessageWindow& window = lane->messages.window();
-      if (tasks_.may_wait() && window.find_in_memory(part.awaited)) return false;
+      if (tasks_.may_wait() && window.find_in_memory(part.awaited)) return Step::kRetryLater;
       // Backoffs go first and one by one, because replicas erase those that a removal spans.
       NumberRange range;
       if (!part.leaving.backoff.find_from(0, &range)) range = part.leaving.ready.front();
@@ -333,7 +333,7 @@ bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
   } else {
     output_.queue_reply(purge.peer, std::move(purge.reply), {});
   }
-  return true;
+  return Step::kDone;
 }
 
 void QueueRequests::cancel_delayed(PeerId peer, const v1::QueueRequest& request, Queue& queue) {
@@ -368,7 +368,7 @@ void QueueRequests::remove_message(PeerId peer, const v1::QueueRequest& request,
         fmt::format("cannot remove the message from queue {}: {}", queue.display_name(), obstacle));
     output_.queue_reply(peer, std::move(answer.reply), {});
   };
-  if (queue.settings.stream) return refuse("it is a stream");
+  if (queue.settings.kind.is_stream()) return refuse("it is a stream");
   if (wanted.generation() != shards_.of(queue).transient_id)
     return refuse("its shard has restarted; browse it again");
   if (lane == nullptr || lane->parent != &queue || lane->schedule ||
@@ -414,7 +414,7 @@ void QueueRequests::check_delete(const v1::QueueDelete& conditions, Queue& queue
     refuse(Cause::IN_USE,
            fmt::format("queue {} is in use: it has {}; cancel them, or delete it without if_unused",
                        name, counted(queue.consumer_count(), "consumer")));
-  } else if (conditions.if_empty() && queue.settings.stream && ready + delayed > 0) {
+  } else if (conditions.if_empty() && queue.settings.kind.is_stream() && ready + delayed > 0) {
     refuse(Cause::NOT_EMPTY,
            fmt::format("stream {} is not empty; delete it without if_empty", name));
   } else if (conditions.if_empty() && ready + dead + delayed > 0) {
@@ -590,7 +590,7 @@ void QueueRequests::describe(const Queue& queue, v1::QueueDescription& descripti
   description.set_paused(queue.settings.paused);
   description.set_recent_gets(clock_.now.time_since_epoch() <
                               std::chrono::seconds(queue.recent_get_until));
-  if (queue.settings.stream) describe_stream(queue, disk_, *description.mutable_stream());
+  if (queue.settings.kind.is_stream()) describe_stream(queue, disk_, *description.mutable_stream());
   const QueueStatistics sum = statistics(queue);
   description.set_ready(sum.ready);
   description.set_unacked(sum.unacked);

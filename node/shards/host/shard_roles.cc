@@ -68,8 +68,8 @@ MessageBytes ShardRoles::message_bytes(ShardId id) const {
   MessageBytes bytes;
   for (const Lane* lane : parts_.shards.at(id).state.lanes()) {
     const storage::StoredQueue stored = parts_.context.disk.stored(lane->messages.id());
-    (lane->queue_settings().stream ? bytes.streams : bytes.queues) +=
-        stored.body_bytes + stored.overhead_bytes + lane->messages.window().unstored_bytes();
+    std::uint64_t& sum = lane->queue_settings().kind.is_stream() ? bytes.streams : bytes.queues;
+    sum += stored.body_bytes + stored.overhead_bytes + lane->messages.window().unstored_bytes();
   }
   return bytes;
 }
@@ -106,14 +106,14 @@ void ShardRoles::on_committed(ShardId id, LogIndex up_to) {
 
 // ---- Starting to serve
 
-bool ShardRoles::prepare_to_serve(ShardId id, const v1::ShardHandover* handover) {
+Step ShardRoles::prepare_to_serve(ShardId id, const v1::ShardHandover* handover) {
   constexpr std::size_t kRangesPerStep = 10'000;  // about 10 ms
   Shard& shard = parts_.shards.at(id);
   const bool is_valid = handover != nullptr && matches_queues(*handover, shard.state) &&
                         (shard.replica.is_active() || follows_seal(*handover, shard.state));
-  if (shard.state.prepare_to_serve(is_valid ? handover : nullptr, kRangesPerStep)) return true;
-  preparing_.insert(id);
-  return false;
+  const Step step = shard.state.prepare_to_serve(is_valid ? handover : nullptr, kRangesPerStep);
+  if (step == Step::kRetryLater) preparing_.insert(id);
+  return step;
 }
 
 void ShardRoles::end_iteration() {

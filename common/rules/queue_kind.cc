@@ -1,0 +1,76 @@
+#include "common/rules/queue_kind.h"
+
+#include <fmt/format.h>
+
+#include <string_view>
+
+#include "common/rules/queue_arguments.h"
+
+namespace segue {
+namespace {
+
+QueueKind::Retention requested_retention(const v1::QueueDefinition& queue) {
+  using Retention = QueueKind::Retention;
+  if (is_stream(queue)) return Retention::kStream;
+  return is_set(queue, kLastValue) ? Retention::kLastValue : Retention::kUnsettled;
+}
+
+/// Returns the first order that the arguments ask for, so an earlier line wins a clash.
+QueueKind::Order winning_order(const v1::QueueDefinition& queue, QueueKind::Retention retention) {
+  using Order = QueueKind::Order;
+  if (number_of(queue, kMaxPriority)) return Order::kPriorities;
+  if (retention != QueueKind::Retention::kUnsettled) return Order::kFifo;
+  const bool groups = is_set(queue, kMessageGroups);
+  if (is_set(queue, kFair)) return groups ? Order::kFairGroups : Order::kFair;
+  if (groups) return Order::kGroups;
+  return is_quorum(queue) ? Order::kQuorumPriorities : Order::kFifo;
+}
+
+}  // namespace
+
+KindDecision decide_kind(const v1::QueueDefinition& queue) {
+  KindDecision decision;
+  QueueKind& kind = decision.kind;
+  kind.retention = requested_retention(queue);
+  kind.order = winning_order(queue, kind.retention);
+  kind.max_priority = static_cast<std::uint8_t>(
+      kind.has_quorum_priorities() ? 1 : number_of(queue, kMaxPriority).value_or(0));
+
+  const auto exclude = [&](const QueueArgument& argument, bool is_wanted, std::string_view why) {
+    decision.excluded.push_back(&argument);
+    if (is_wanted && decision.clash.empty()) decision.clash = why;
+  };
+  if (kind.order == QueueKind::Order::kPriorities) {
+    exclude(kMessageGroups, is_set(queue, kMessageGroups),
+            "'x-message-groups' and 'x-max-priority' contradict each other: the messages of a "
+            "group are delivered in order, and priorities would change it; set only one of them");
+  }
+  if (kind.is_last_value()) {
+    for (const QueueArgument* other : {&kMaxPriority, &kMessageGroups, &kFair, &kPartitions}) {
+      const std::int64_t neutral = other == &kPartitions ? 1 : 0;
+      exclude(*other, is_set(queue, *other) || number_of(queue, *other) > neutral,
+              fmt::format("'x-last-value' cannot be combined with '{}', because a last-value queue "
+                          "keeps all its messages in one sequence; set only one of them",
+                          other->name));
+    }
+  }
+  if (forbids_partitions(queue)) {
+    exclude(kPartitions, number_of(queue, kPartitions) > 1,
+            "an exclusive or auto-delete queue, the queue of an MQTT session, or one with a single "
+            "active consumer, cannot have 'x-partitions'; use 'x-message-groups' to keep keys in "
+            "order");
+  }
+  if (kind.order == QueueKind::Order::kPriorities) {
+    exclude(kFair, is_set(queue, kFair),
+            "'x-fair' and 'x-max-priority' contradict each other: both decide which message is "
+            "delivered next; set only one of them");
+  }
+  if (kind.has_groups()) {
+    exclude(kRetryDelay, number_of(queue, kRetryDelay).has_value(),
+            "'x-message-groups' and 'x-retry-delay' contradict each other: later messages of a "
+            "group would overtake a message in retry backoff; set only one of them");
+  }
+  return decision;
+}
+
+}  // namespace segue

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "segue/v1/catalog.pb.h"
+
+namespace segue {
+
+struct QueueArgument;
+
+/// The order in which a queue delivers its messages, and which messages it keeps.
+struct QueueKind {
+  enum class Order : std::uint8_t {
+    kFifo,
+    kPriorities,        // the highest priority first
+    kQuorumPriorities,  // a normal and a high priority share the deliveries
+    kFair,              // the keys take turns
+    kGroups,            // one consumer at a time gets the messages of a key
+    kFairGroups,        // both kFair and kGroups
+  };
+  enum class Retention : std::uint8_t {
+    kUnsettled,  // each message, until a consumer settles it
+    kLastValue,  // only the newest unsettled message of each key
+    kStream,     // each message, even after it was read
+  };
+
+  Order order = Order::kFifo;
+  Retention retention = Retention::kUnsettled;
+  std::uint8_t max_priority = 0;  // 1 for kQuorumPriorities, and 0 for an order without priorities
+
+  bool has_quorum_priorities() const { return order == Order::kQuorumPriorities; }
+  bool is_fair() const { return order == Order::kFair || order == Order::kFairGroups; }
+  bool has_groups() const { return order == Order::kGroups || order == Order::kFairGroups; }
+  bool is_last_value() const { return retention == Retention::kLastValue; }
+  bool is_stream() const { return retention == Retention::kStream; }
+  bool operator==(const QueueKind&) const = default;
+};
+
+struct KindDecision {
+  QueueKind kind;
+  /// The arguments that this queue cannot use, whether they are set or not. A policy's values for
+  /// them are ignored.
+  std::vector<const QueueArgument*> excluded;
+  /// Why a declare with these arguments is refused. Empty if it sets no excluded argument.
+  std::string clash;
+};
+
+/// Derives a queue's kind from its arguments, which may include those from its policies. Settles
+/// the clashes between them.
+KindDecision decide_kind(const v1::QueueDefinition& queue);
+
+}  // namespace segue
