@@ -5,6 +5,8 @@
 #include <functional>
 #include <utility>
 
+#include "common/base/step.h"
+
 namespace segue::node {
 
 /// Spreads long tasks, such as a large requeue, over several loop iterations so that they cannot
@@ -12,14 +14,14 @@ namespace segue::node {
 /// thread only.
 class IncrementalTaskQueue {
  public:
-  /// Continues a task, decrementing `budget` for each message range and stopping at 0. Returns true
-  /// when the task is complete. A task that returns false with budget left waits for an event, such
-  /// as a commit, and does not keep the loop from sleeping.
-  using Task = std::function<bool(std::size_t& budget)>;
+  /// Continues a task, decrementing `budget` for each message range and stopping at 0. A task that
+  /// returns kRetryLater with budget left waits for an event, such as a commit, and does not keep
+  /// the loop from sleeping.
+  using Task = std::function<Step(std::size_t& budget)>;
 
   /// Starts `task` immediately, so a small task completes before this call returns.
   void add(Task task) {
-    if (!task(budget_)) pending_.push_back(std::move(task));
+    if (task(budget_) == Step::kRetryLater) pending_.push_back(std::move(task));
   }
   /// Resets the budget and continues pending tasks. Call once per loop iteration.
   void end_iteration() {
@@ -40,6 +42,7 @@ class IncrementalTaskQueue {
   bool may_wait() const { return may_wait_; }
   /// Returns true if a task can continue without waiting.
   bool has_pending_work() const { return !pending_.empty() && budget_ == 0; }
+  bool empty() const { return pending_.empty(); }
 
   /// How many message ranges the tasks may process per loop iteration. This is a few milliseconds
   /// of work.

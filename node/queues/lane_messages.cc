@@ -1,5 +1,7 @@
 #include "node/queues/lane_messages.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -79,6 +81,40 @@ std::optional<Sequence> LaneMessages::oldest_ready(const storage::MessageStore& 
 void LaneMessages::on_lost(std::uint64_t count) {
   subtract_ready(count);
   if (count > 0) track_ready_bytes(std::exchange(sizes_, nullptr));
+}
+
+Status LaneMessages::check_counts(const storage::MessageStore& disk, Phase phase) const {
+  std::string errors;
+  const auto expect = [&](const char* name, std::uint64_t cached, std::uint64_t counted) {
+    if (cached != counted) errors += fmt::format("; {}: {}, recounted {}", name, cached, counted);
+  };
+  expect("unstored bytes", window_.unstored_bytes(), window_.count_unstored_bytes());
+  if (phase != Phase::kFollowing) {
+    RangeSet ready;
+    for (const NumberRange& range : find_waiting({1, window_.end().value}, disk)) ready.add(range);
+    // Of the available messages before the cursor, only those in these three sets are ready. A
+    // message that is in two of them, or is no longer available, makes the counts differ.
+    RangeSet taken = ready;
+    taken.remove({cursor_.value, std::max(cursor_, window_.end()).value});
+    for (const RangeSet* passed : {&requeued(), &sets_->back.messages(), &held().messages()}) {
+      std::uint64_t available = 0;
+      for (const auto& [first, last] : passed->ranges()) available += taken.remove({first, last});
+      expect("requeued or held messages", passed->count(), available);
+    }
+    for (const auto& [first, last] : taken.ranges()) ready.remove({first, last});
+    expect("ready messages", ready_, ready.count());
+    std::uint64_t bytes = 0;
+    for (const auto& [first, last] : ready.ranges())
+      bytes += window_.body_bytes(id_, {first, last}, disk);
+    expect("ready bytes", ready_bytes_, sizes_ != nullptr ? bytes : 0);
+    // A taken message is either unacknowledged, or waits for its removal to commit.
+    for (const auto& [first, last] : replaced().ranges()) taken.add({first, last});
+    if (phase == Phase::kSettled || unacked_ > taken.count())
+      expect("unacknowledged messages", unacked_, taken.count());
+  }
+  if (errors.empty()) return {};
+  return Status(Code::kInternalError, fmt::format("lane {} of queue {}{}", priority_of_lane(id_),
+                                                  queue_of_lane(id_).value, errors));
 }
 
 // ---- Applying committed commands
@@ -190,15 +226,15 @@ void LaneMessages::restore(const v1::QueueState& state) {
   }
 }
 
-bool LaneMessages::prepare_to_serve(const storage::MessageStore& disk,
+Step LaneMessages::prepare_to_serve(const storage::MessageStore& disk,
                                     const v1::LaneHandover* saved, std::int64_t now_ms,
                                     Preparation& progress, std::size_t& budget) {
   if (progress.is_counting) return discount_unavailable(disk, progress.sequence, budget);
   if (saved != nullptr) {
-    if (!adopt_backoffs(*saved, progress, budget)) return false;
+    if (adopt_backoffs(*saved, progress, budget) == Step::kRetryLater) return Step::kRetryLater;
   } else if (sets_.allocated()) {
     sets_.edit().backoff.take_due(now_ms, budget);
-    if (budget == 0) return false;
+    if (budget == 0) return Step::kRetryLater;
   }
   const storage::StoredQueue stored = disk.stored(id_);
   set_ready(stored.messages + window_.count_unstored());
@@ -212,7 +248,7 @@ bool LaneMessages::prepare_to_serve(const storage::MessageStore& disk,
   return discount_unavailable(disk, progress.sequence, budget);
 }
 
-bool LaneMessages::adopt_backoffs(const v1::LaneHandover& saved, Preparation& progress,
+Step LaneMessages::adopt_backoffs(const v1::LaneHandover& saved, Preparation& progress,
                                   std::size_t& budget) {
   for (; budget > 0; --budget) {
     const bool has_next = progress.listed_backoffs < saved.resting_size();
@@ -228,16 +264,16 @@ bool LaneMessages::adopt_backoffs(const v1::LaneHandover& saved, Preparation& pr
       progress.sequence = next->last() + 1;
       ++progress.listed_backoffs;
     } else {
-      return true;
+      return Step::kDone;
     }
   }
-  return false;
+  return Step::kRetryLater;
 }
 
-bool LaneMessages::discount_unavailable(const storage::MessageStore& disk, std::uint64_t& at,
+Step LaneMessages::discount_unavailable(const storage::MessageStore& disk, std::uint64_t& at,
                                         std::size_t& budget) {
   for (NumberRange range; find_unavailable(at, &range); at = range.last + 1, --budget) {
-    if (budget == 0) return false;
+    if (budget == 0) return Step::kRetryLater;
     range.first = std::max(range.first, at);
     // Dead letters and backoffs can refer to messages that no longer exist, because a power loss
     // can undo a settle after the message's file was deleted.
@@ -253,7 +289,7 @@ bool LaneMessages::discount_unavailable(const storage::MessageStore& disk, std::
                             !first_present({cursor_.value, range.first - 1}, disk);
     if (is_leading) cursor_ = std::min(Sequence{range.last + 1}, window_.end());
   }
-  return true;
+  return Step::kDone;
 }
 
 void LaneMessages::finish_replay(const storage::MessageStore& disk) {
@@ -498,7 +534,11 @@ void LaneMessages::advance_cursor(const MessageRun& run) {
 
 void LaneMessages::skip(const MessageRun& run) {
   const NumberRange range{run.first.value, run.last().value};
-  run.first < cursor_ ? remove_passed(range) : advance_cursor(run);
+  if (run.first < cursor_) {
+    remove_passed(range);
+  } else {
+    advance_cursor(run);
+  }
   sets_.edit().requeued.add(range);
 }
 
@@ -715,7 +755,8 @@ bool LaneMessages::take_replaced(Sequence sequence) {
   const bool is_in_backoff = is_unavailable(sequence);
   Sets& sets = sets_.edit();
   sets.backoff.erase(one);
-  (is_in_backoff ? sets.removing : sets.replaced).add(one);
+  RangeSet& leaving = is_in_backoff ? sets.removing : sets.replaced;
+  leaving.add(one);
   return is_in_backoff;
 }
 
@@ -872,6 +913,8 @@ std::vector<NumberRange> LaneMessages::finish_gap_load(const LoadPlan& plan,
   for (const Sequence sequence : loaded.corrupt) {
     if (sequence >= plan.from && sequence < window_.gap_end() && !is_unavailable(sequence)) {
       lost.push_back({sequence.value, sequence.value});
+      // Otherwise the message's body would count as ready again when on_lost() recounts the bytes.
+      sets_.edit().removing.add(lost.back());
     }
   }
   window_.fill_gap(loaded);

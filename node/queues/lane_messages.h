@@ -10,6 +10,8 @@
 
 #include "common/base/ids.h"
 #include "common/base/range_set.h"
+#include "common/base/status.h"
+#include "common/base/step.h"
 #include "common/messages/message_batch.h"
 #include "node/queues/messages/dead_letters.h"
 #include "node/queues/messages/expiry_state.h"
@@ -117,6 +119,16 @@ class LaneMessages {
   /// Returns the oldest ready message, if there is one.
   std::optional<Sequence> oldest_ready(const storage::MessageStore& disk) const;
 
+  /// The state of the lane's shard, which determines how much check_counts() can verify.
+  enum class Phase : std::uint8_t {
+    kFollowing,  // the counts of ready and unacknowledged messages are not maintained
+    kSettling,   // some removals may not have committed yet
+    kSettled,    // every removal has committed
+  };
+  /// Recounts the messages in memory and on disk, and fails if a cached count differs. Visits every
+  /// run of messages, so it is meant for tests. May fail after damage to the disk.
+  Status check_counts(const storage::MessageStore& disk, Phase phase) const;
+
   // ---- Applying committed commands, in log order
 
   /// Appends messages from `batch` and makes them ready. `positions` lists their indexes in the
@@ -150,10 +162,10 @@ class LaneMessages {
     int listed_backoffs = 0;  // how many of the handover's backoffs were adopted
   };
   /// Counts the unsettled messages as ready, except for dead letters and messages in retry backoff.
-  /// Each range of those uses one unit of `budget`. Returns true when it has finished. `saved` is
+  /// Each range of those uses one unit of `budget`. Returns kDone when it has finished. `saved` is
   /// the previous leader's state, or null. A command that is applied meanwhile makes the count
   /// wrong, so start again with a new `progress` then.
-  bool prepare_to_serve(const storage::MessageStore& disk, const v1::LaneHandover* saved,
+  Step prepare_to_serve(const storage::MessageStore& disk, const v1::LaneHandover* saved,
                         std::int64_t now_ms, Preparation& progress, std::size_t& budget);
   /// Ends recovery. Requires that prepare_to_serve() has finished.
   void finish_replay(const storage::MessageStore& disk);
@@ -320,9 +332,9 @@ class LaneMessages {
     return sets_->requeued.count() + sets_->back.messages().count();
   }
   /// Replaces the logged backoffs, some of which have ended, with the previous leader's.
-  bool adopt_backoffs(const v1::LaneHandover& saved, Preparation& progress, std::size_t& budget);
+  Step adopt_backoffs(const v1::LaneHandover& saved, Preparation& progress, std::size_t& budget);
   /// Subtracts the unavailable messages from the counts of ready ones.
-  bool discount_unavailable(const storage::MessageStore& disk, std::uint64_t& at,
+  Step discount_unavailable(const storage::MessageStore& disk, std::uint64_t& at,
                             std::size_t& budget);
   /// Moves the first messages that were requeued at the back to the head of the queue.
   NumberRange advance_back();

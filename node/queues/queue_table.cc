@@ -1,5 +1,7 @@
 #include "node/queues/queue_table.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "common/base/check.h"
@@ -150,6 +152,34 @@ std::size_t QueueTable::measure_overhead(const storage::MessageStore& disk) {
     queue->messages.totals().overhead_bytes += queue->dedupe->entries() * DedupeWindow::kEntryBytes;
   }
   return visits;
+}
+
+Status QueueTable::check_totals(const storage::MessageStore& disk) const {
+  std::map<const QueueTotals*, QueueTotals> sums{{&undefined_, {}}, {&hidden_, {}}};
+  for (const auto& [vhost, totals] : vhosts_) sums[&totals] = {};
+  for (const Lane* lane : all_lanes()) {
+    const LaneMessages& messages = lane->messages;
+    QueueTotals& sum = sums.at(&messages.totals());
+    ++sum.queues;
+    if (!lane->schedule) sum.ready += messages.ready();
+    sum.unacked += messages.unacked();
+    if (lane->defined)
+      sum.body_bytes += messages.window().unstored_bytes() + disk.stored(messages.id()).body_bytes;
+  }
+  for (const auto& [cached, sum] : sums) {
+    const bool counts_bytes = cached != &undefined_ && cached != &hidden_;
+    if (cached->queues == sum.queues && cached->ready == sum.ready &&
+        cached->unacked == sum.unacked && (!counts_bytes || cached->body_bytes == sum.body_bytes))
+      continue;
+    const auto describe = [](const QueueTotals& totals) {
+      return fmt::format("{} lanes, {} ready, {} unacknowledged, {} bytes", totals.queues,
+                         totals.ready, totals.unacked, totals.body_bytes);
+    };
+    return Status(Code::kInternalError,
+                  fmt::format("totals of virtual host '{}': {}; recounted {}", cached->vhost,
+                              describe(*cached), describe(sum)));
+  }
+  return {};
 }
 
 std::vector<Lane*> QueueTable::all_lanes() const {

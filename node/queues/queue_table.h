@@ -116,6 +116,8 @@ class QueueTable {
   /// Recomputes QueueTotals::overhead_bytes of every virtual host. Returns the work done, counted
   /// in visited sub-queues.
   std::size_t measure_overhead(const storage::MessageStore& disk);
+  /// Sums the counts of all lanes, and fails if a QueueTotals differs. Meant for tests.
+  Status check_totals(const storage::MessageStore& disk) const;
   NodeActivity& activity() { return activity_; }
   const NodeActivity& activity() const { return activity_; }
   Tracer& tracer() { return tracer_; }

@@ -133,9 +133,20 @@ Duration SimulatedNode::iterate() {
     end_process(false);
     if (!left_) schedule_restart();
   }
+  check_counts();
   schedule_background_step();
   on_step_();
   return idle;
+}
+
+void SimulatedNode::check_counts() {
+  // Recounting after every iteration would add 60 % to the run time. A wrong count usually
+  // persists, so a later recount finds it.
+  constexpr std::uint64_t kIterationsPerRecount = 16;
+  // The counts of a damaged queue are only estimates.
+  if (++iterations_ % kIterationsPerRecount != 0 || !is_up() || damaged_at_) return;
+  if (const Status counted = node_->memory().check_counts(); !counted)
+    world_.fail(fmt::format("wrong count: {}: {}", id(), counted.message()));
 }
 
 void SimulatedNode::schedule_background_step() {

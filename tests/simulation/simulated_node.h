@@ -88,6 +88,7 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
 
  private:
   Duration iterate() override;
+  void check_counts();
   void schedule_background_step();
   bool wal_may_write();
   void halt();
@@ -128,6 +129,7 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   TimePoint down_until_{};
   std::optional<TimePoint> damaged_at_;
   std::uint64_t starts_ = 0;
+  std::uint64_t iterations_ = 0;
   bool background_scheduled_ = false;
   bool lost_data_ = false;
   bool left_ = false;

@@ -149,7 +149,7 @@ void MessageWindow::finish_store(bool written) {
     return;
   }
   stored_through_ = written_through_;
-  unstored_bytes_ = messages_->body_bytes(stored_through_, applied_through());
+  unstored_bytes_ = count_unstored_bytes();
 }
 
 bool MessageWindow::is_written(Sequence through) const {

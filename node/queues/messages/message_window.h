@@ -108,6 +108,10 @@ class MessageWindow {
   bool has_unstored() const { return messages_->highest() > stored_through_; }
   std::uint64_t count_unstored() const { return messages_->count_messages(stored_through_); }
   std::uint64_t unstored_bytes() const { return unstored_bytes_; }
+  /// Computes unstored_bytes() from the messages. Visits all unstored blocks.
+  std::uint64_t count_unstored_bytes() const {
+    return messages_->body_bytes(stored_through_, applied_through());
+  }
   std::uint64_t unstored_overhead() const { return messages_->overhead_bytes(stored_through_); }
   bool has_ever_stored() const { return stored_through_ > Sequence{0}; }
   /// Returns the last sequence number covered by a completed disk write. Every unsettled message up

@@ -305,7 +305,7 @@ Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
   return {};
 }
 
-bool MemoryDataCenter::spill_replayed() {
+Step MemoryDataCenter::spill_replayed() {
   return parts_->open().spiller.spill_replayed();
 }
 
@@ -752,6 +752,20 @@ std::optional<QueueStatistics> MemoryDataCenter::statistics(QueueId queue_id) co
   const Queue* queue = parts_->queues.find_queue(queue_id);
   if (queue == nullptr) return std::nullopt;
   return parts_->open().requests.statistics(*queue);
+}
+
+Status MemoryDataCenter::check_counts() const {
+  using Phase = LaneMessages::Phase;
+  const DiskBackedParts& parts = parts_->open();
+  for (const auto& [id, shard] : parts.shards.all()) {
+    const bool is_settling =
+        !parts.tasks.empty() || shard->settler.has_unflushed() || shard->leader.has_pending();
+    const Phase serving = is_settling ? Phase::kSettling : Phase::kSettled;
+    const Phase phase = shard->state.serving() ? serving : Phase::kFollowing;
+    for (const Lane* lane : shard->state.lanes())
+      SEGUE_RETURN_IF_ERROR(lane->messages.check_counts(parts.disk, phase));
+  }
+  return parts_->queues.check_totals(parts.disk);
 }
 
 }  // namespace segue::node

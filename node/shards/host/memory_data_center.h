@@ -11,6 +11,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/ids.h"
+#include "common/base/step.h"
 #include "common/config/config.h"
 #include "common/process/logging.h"
 #include "node/base/memory_shares.h"
@@ -89,8 +90,8 @@ class MemoryDataCenter {
   /// Replays one shard log record written after the checkpoint. Does not accept catalog records.
   Status replay(const storage::ReplayedRecord& record);
   /// Keeps the replay within the memory limit. Call after each replay(), and then after each
-  /// DiskDataCenter::poll() for as long as it returns true.
-  bool spill_replayed();
+  /// DiskDataCenter::poll() until it returns kDone.
+  Step spill_replayed();
   /// Ends replay. The recovered shards are followers until ShardHost::lead() is called.
   void start(const std::vector<storage::Committed>& log_ends, TimePoint now, std::int64_t wall_ms);
 
@@ -196,6 +197,9 @@ class MemoryDataCenter {
   HostStatistics statistics() const;
   /// Returns nullopt if this node does not serve the queue.
   std::optional<QueueStatistics> statistics(QueueId queue) const;
+  /// Recounts the messages of every lane, and fails if a cached count differs. Meant for tests,
+  /// between two loop iterations. See LaneMessages::check_counts().
+  Status check_counts() const;
 
  private:
   struct Parts;

@@ -13,7 +13,8 @@ int steps_to_prepare(LaneMessages& messages, const storage::MessageStore& disk,
                      const v1::LaneHandover* saved, std::int64_t now_ms) {
   LaneMessages::Preparation progress;
   int steps = 1;
-  for (std::size_t budget = 1; !messages.prepare_to_serve(disk, saved, now_ms, progress, budget);
+  for (std::size_t budget = 1;
+       messages.prepare_to_serve(disk, saved, now_ms, progress, budget) == Step::kRetryLater;
        budget = 1) {
     ++steps;
   }
@@ -99,6 +100,32 @@ TEST(QueueRecovery, ATransientQueueThatBecomesDurableFlagsItsEarlierDeliveries) 
   v1::QueueState state;
   ASSERT_TRUE(messages.save(state));
   EXPECT_EQ(state.delivery_watermark(), 2u);
+}
+
+TEST(LaneRecount, ReportsEachCountThatDiffers) {
+  using Phase = LaneMessages::Phase;
+  storage::FakeDiskDataCenter disk;
+  QueueTotals totals;
+  LaneMessages messages(QueueId{1}, ShardId{0}, totals);
+  const auto recount = [&](Phase phase) { return messages.check_counts(disk, phase).message(); };
+  messages.set_durability(QueueDurability::kTransient);
+  messages.track_ready_bytes(&disk);
+  messages.apply_enqueue(Sequence{1}, make_batch(5, 10), {}, 0);
+  messages.take(messages.next(2, 0).run);
+  EXPECT_EQ(recount(Phase::kSettled), "");
+
+  // An acknowledged message stays in the lane until its removal commits.
+  messages.end_unacked(1);
+  EXPECT_EQ(recount(Phase::kSettling), "");
+  EXPECT_EQ(recount(Phase::kSettled), "lane 0 of queue 1; unacknowledged messages: 1, recounted 2");
+  messages.apply_settle({1, 1}, disk);
+  EXPECT_EQ(recount(Phase::kSettled), "");
+
+  // Only a follower may settle a message without taking it first.
+  messages.apply_settle({5, 5}, disk);
+  EXPECT_EQ(recount(Phase::kFollowing), "");
+  EXPECT_EQ(recount(Phase::kSettled),
+            "lane 0 of queue 1; ready messages: 3, recounted 2; ready bytes: 30, recounted 20");
 }
 
 }  // namespace

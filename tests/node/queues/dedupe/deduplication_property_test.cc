@@ -66,9 +66,11 @@ class DeduplicationProperty : public DeduplicationTest {
       case 1:
         return tick(std::chrono::milliseconds(1 + pick(900)));
       case 2:
-        return pick(4) == 0 ? reopen() : void();
+        if (pick(4) == 0) reopen();
+        return;
       case 3:
-        return pick(3) == 0 ? open() : void();
+        if (pick(3) == 0) open();
+        return;
       default:
         return do_publish();
     }
@@ -82,6 +84,7 @@ class DeduplicationProperty : public DeduplicationTest {
 };
 
 TEST_F(DeduplicationProperty, MatchesModelAcrossRestartsAndCheckpoints) {
+  recounts = true;
   for (std::uint64_t seed = 1; seed <= 60; ++seed) {
     std::cout << "seed " << seed << std::endl;
     SCOPED_TRACE("seed " + std::to_string(seed));

@@ -262,11 +262,13 @@ class MessageGroupsProperty : public MessageGroupsTest {
       case 4:
         return do_subscribe();
       case 5:
-        return pick(3) == 0 ? do_lose_peer() : do_unsubscribe();
+        if (pick(3) == 0) return do_lose_peer();
+        return do_unsubscribe();
       case 6:
         return do_get();
       case 7:
-        return pick(20) == 0 ? do_purge() : tick();
+        if (pick(20) == 0) return do_purge();
+        return tick();
       case 8:
         if (pick(12) == 0) do_restart();
         return;
@@ -306,6 +308,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
 };
 
 TEST_F(MessageGroupsProperty, GroupsAreExclusiveOrderedAndNeverStall) {
+  recounts = true;
   for (std::uint64_t seed = 1; seed <= 120; ++seed) {
     std::cout << "seed " << seed << std::endl;
     SCOPED_TRACE("seed " + std::to_string(seed));

@@ -176,6 +176,13 @@ class MemoryDataCenterTest : public ::testing::Test {
     for (const storage::Committed& committed : disk.poll()) {
       center->on_committed(committed.shard, committed.up_to);
     }
+    if (recounts) check_counts();
+  }
+  /// Fails the test if the node has cached a wrong count, and then ends the recounts.
+  void check_counts() {
+    const Status counted = center->check_counts();
+    EXPECT_TRUE(counted.is_ok()) << counted.to_string();
+    recounts = recounts && counted.is_ok();
   }
   /// Runs enough loop iterations to finish all pending work, without advancing the clock.
   void run_until_idle() {
@@ -370,6 +377,8 @@ class MemoryDataCenterTest : public ::testing::Test {
   std::vector<QueueId> deletions;
   /// If false, open() leaves the node waiting for end_of_catalog_load().
   bool knows_catalog = true;
+  /// If true, each loop iteration ends with check_counts(). That is slow with many messages.
+  bool recounts = false;
   std::unique_ptr<RecordingOutput> output;
   std::unique_ptr<MemoryDataCenter> center;
   std::uint64_t last_batch = 0;

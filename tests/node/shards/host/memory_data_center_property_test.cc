@@ -376,9 +376,11 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
       case 10:
         return do_settle();
       case 11:
-        return pick(8) == 0 ? do_lose_peer() : do_get();
+        if (pick(8) == 0) return do_lose_peer();
+        return do_get();
       case 12:
-        return pick(10) == 0 ? do_purge() : send_again();
+        if (pick(10) == 0) return do_purge();
+        return send_again();
       case 13:
         return tick();
       case 14:
@@ -488,6 +490,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
 };
 
 TEST_F(MemoryDataCenterProperty, KeepsGuaranteesAcrossCrashesAndCheckpoints) {
+  recounts = true;
   for (std::uint64_t seed = 1; seed <= (is_soak() ? 150 : 30) * effort(); ++seed) {
     std::cout << "seed " << seed << std::endl;
     SCOPED_TRACE("seed " + std::to_string(seed));

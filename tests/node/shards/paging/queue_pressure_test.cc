@@ -268,6 +268,7 @@ TEST_F(Pressure, SkipsCorruptMessages) {
   EXPECT_EQ(numbers.size(), 15'999u);
   EXPECT_TRUE(std::find(numbers.begin(), numbers.end(), bad.value) == numbers.end());
   EXPECT_EQ(status(1).ready(), 0u);
+  EXPECT_EQ(status(1).ready_bytes(), 0u);
   EXPECT_TRUE(logger.contains("event=messages_lost queue=q1 queue_id=1 messages=1"));
   // The corrupt message neither keeps its segment on disk nor reappears after a restart.
   unsubscribe(1, true);
