@@ -5,12 +5,14 @@
 // amqp10_encoding that a native client has forged.
 #include "router/protocols/amqp10/messages.h"
 #include "router/protocols/amqp10/section_reader.h"
+#include "router/rabbitmq/properties.h"
 #include "router/wire/session_link.h"
 #include "tests/fuzz/fuzzed_router.h"
 
 namespace {
 
 namespace amqp10 = segue::router::amqp10;
+namespace rabbitmq = segue::router::rabbitmq;
 namespace router = segue::router;
 namespace v1 = segue::v1;
 using amqp10::Sections;
@@ -48,8 +50,9 @@ Publisher& shared_publisher() {
 
 std::string deliver(std::string_view header, std::string_view body,
                     const amqp10::DeliveryConverter::History& history = {}) {
+  static const segue::CatalogState catalog;
   amqp10::DeliveryConverter converter("amq.topic");
-  const auto converted = converter.convert(header, body, history);
+  const auto converted = converter.convert(header, body, history, catalog, "/");
   return std::string(converted.prefix).append(converted.body).append(converted.suffix);
 }
 

@@ -50,7 +50,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
     const std::uint64_t control = input.number(1);
     std::string frame(1, static_cast<char>(control & 15));
     segue::router::append_number(frame, input.number(1), 2);
-    rabbitmq::append_long_string(frame, input.short_string());
+    segue::router::rabbitmq::append_long_string(frame, input.short_string());
     send({SocketEvent::Type::kData, 1, frame + '\xCE'});
     if ((control & 128) == 0) continue;
     fuzzed.router.end_iteration();

@@ -5,7 +5,7 @@
 #include "common/base/check.h"
 #include "router/rabbitmq/properties.h"
 
-namespace amqp = segue::router::amqp;
+namespace rabbitmq = segue::router::rabbitmq;
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t size) {
   const std::string input(reinterpret_cast<const char*>(bytes), size);

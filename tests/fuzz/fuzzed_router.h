@@ -10,6 +10,8 @@
 #include "common/base/random.h"
 #include "common/messages/message_batch.h"
 #include "common/process/logging.h"
+#include "common/rules/catalog_rules.h"
+#include "node/base/status_error.h"
 #include "router/router.h"
 #include "segue/v1/client.pb.h"
 
@@ -34,7 +36,8 @@ class Clients final : public router::ClientOutput {
 };
 
 /// A fake node that confirms every publish, and has two messages for every new consumer and one for
-/// every get. It never replies to catalog requests.
+/// every get. It changes queues, exchanges and bindings by the real rules. To cause timeouts, it
+/// ignores other catalog requests, and the declare of a queue whose name ends with "!".
 class Node final : public router::NodeChannel {
  public:
   void reset(const Status&) override {}
@@ -65,6 +68,13 @@ class Node final : public router::NodeChannel {
       reply.set_request_id(request.request_id());
       if (request.has_get()) fill(*reply.mutable_delivery(), request.get().consumer(), 1);
     }
+    for (const v1::CatalogRequest& request : frame.catalog_requests().requests()) answer(request);
+  }
+  /// Appends `entry` to the catalog. The router receives it with the next replies.
+  void change_catalog(v1::CatalogEntry entry) {
+    entry.set_index(catalog_.index().value + 1);
+    SEGUE_CHECK(catalog_.apply(entry));
+    *replies_.emplace_back().mutable_catalog_feed()->add_entries() = std::move(entry);
   }
   bool has_replies() const { return !replies_.empty(); }
   void send_replies(router::Router& router) {
@@ -73,6 +83,26 @@ class Node final : public router::NodeChannel {
   }
 
  private:
+  void answer(const v1::CatalogRequest& request) {
+    const v1::CatalogOperation& operation = request.operation();
+    if (operation.kind_case() > v1::CatalogOperation::kUnbind ||
+        operation.declare_queue().queue().name().ends_with('!'))
+      return;
+    CatalogDecision decision = CatalogRules(random_).decide(catalog_, operation);
+    v1::CatalogEntry entry;
+    for (v1::CatalogChange& change : decision.changes) *entry.add_changes() = std::move(change);
+    if (!entry.changes().empty()) change_catalog(std::move(entry));
+
+    v1::CatalogReply& reply = *replies_.emplace_back().mutable_catalog_replies()->add_replies();
+    reply.set_request_id(request.request_id());
+    v1::CatalogOutcome& outcome = *reply.mutable_outcome();
+    outcome.set_index(catalog_.index().value);
+    outcome.set_created(decision.created);
+    if (decision.queue.id() != 0) *outcome.mutable_queue() = std::move(decision.queue);
+    if (!decision.status)
+      *outcome.mutable_error() = node::status_error(decision.status, decision.entity);
+  }
+
   /// The messages are empty, and have the last published header.
   void fill(v1::NodeDelivery& delivery, std::uint64_t consumer, std::uint32_t count,
             bool reports_positions = false) const {
@@ -89,12 +119,12 @@ class Node final : public router::NodeChannel {
 
   std::vector<v1::NodeFrame> replies_;
   std::string header_;
+  CatalogState catalog_;
+  SeededRandom random_{2};
 };
 
-inline void create_cluster(router::Router& router) {
-  v1::NodeFrame frame;
-  v1::CatalogEntry& entry = *frame.mutable_catalog_feed()->add_entries();
-  entry.set_index(1);
+inline v1::CatalogEntry first_catalog_entry() {
+  v1::CatalogEntry entry;
   v1::ClusterCreated& cluster = *entry.add_changes()->mutable_cluster_created();
   cluster.set_cluster("fuzz");
   cluster.set_shard_count(2);
@@ -114,7 +144,7 @@ inline void create_cluster(router::Router& router) {
     binding.set_queue(queue.name());
     binding.set_routing_key(shard == 0 ? "#" : "x.*");
   }
-  (void)router.on_node_frame("n1", frame, {});
+  return entry;
 }
 
 /// A router with one fake node, which has the queues "a" and "b".
@@ -125,7 +155,8 @@ struct FuzzedRouter {
     hello.set_catalog_leader(true);
     hello.set_publish_window_bytes(1 << 20);
     router.on_node_up("n1", hello);
-    create_cluster(router);
+    node.change_catalog(first_catalog_entry());
+    node.send_replies(router);
   }
 
   static ClusterConfig make_config() {

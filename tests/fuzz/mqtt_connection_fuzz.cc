@@ -50,11 +50,9 @@ class CheckedSocket final : public segue::tcp::Socket {
   bool answered_ = false;
 };
 
-/// The fake node changes no catalog, so this adds what the clients would otherwise declare.
-void create_mqtt_queues(segue::router::Router& router) {
-  v1::NodeFrame frame;
-  v1::CatalogEntry& entry = *frame.mutable_catalog_feed()->add_entries();
-  entry.set_index(2);
+/// Returns what earlier clients would have left, so that a short input can resume a session.
+v1::CatalogEntry mqtt_queues() {
+  v1::CatalogEntry entry;
   std::uint64_t id = 10;
   const auto add_queue = [&](const std::string& name) -> auto& {
     v1::QueueDefinition& queue = *entry.add_changes()->mutable_queue_created();
@@ -80,7 +78,7 @@ void create_mqtt_queues(segue::router::Router& router) {
   add_binding(session, "#") = mqtt::binding_arguments("#", {.qos = 2});
   add_queue("mqtt-share-g/a");
   add_binding("mqtt-share-g/a", "a")[segue::kMqttFilterArgument].set_string_value("a");
-  (void)router.on_node_frame("n1", frame, {});
+  return entry;
 }
 
 }  // namespace
@@ -88,7 +86,8 @@ void create_mqtt_queues(segue::router::Router& router) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t size) {
   segue::fuzz::FuzzedRouter fuzzed;
   fuzzed.router.add_protocol<mqtt::Protocol>("mqtt");
-  create_mqtt_queues(fuzzed.router);
+  fuzzed.node.change_catalog(mqtt_queues());
+  fuzzed.node.send_replies(fuzzed.router);
   const auto send = [&](SocketEvent event) { fuzzed.router.on_socket_event(event); };
   struct Peer {
     std::uint64_t id = 0;
