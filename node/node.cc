@@ -186,7 +186,7 @@ Status Node::open_disk() {
         SEGUE_RETURN_IF_ERROR(memory_.replay(record));
         // A replica's log may carry the catalog. Keep only the entries that catalog.db lacks.
         memory_.replicas().log(record.shard)->release_catalog(saved);
-        while (memory_.spill_replayed()) {
+        while (memory_.spill_replayed() == Step::kRetryLater) {
           std::this_thread::sleep_for(kReplaySpillPollInterval);
           recovering_disk->poll();
         }

@@ -46,14 +46,14 @@ NodeSnapshot::NodeSnapshot(Node& node, const ClusterConfig& config, const NodeCo
   }
 }
 
-bool NodeSnapshot::collect() {
+Step NodeSnapshot::collect() {
   const std::vector<QueueId> ids =
       node_.catalog().local_queues().list(visited_through_, kQueuesPerSnapshotStep);
   for (const QueueId id : ids) {
     if (const auto statistics = node_.memory().statistics(id)) add_queue(id, *statistics);
     visited_through_ = id;
   }
-  return ids.size() == kQueuesPerSnapshotStep;
+  return ids.size() == kQueuesPerSnapshotStep ? Step::kRetryLater : Step::kDone;
 }
 
 bool NodeSnapshot::ListedQueue::outranks(const ListedQueue& other) const {

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/step.h"
 #include "common/config/config.h"
 #include "common/metrics/histogram.h"
 #include "common/metrics/snapshot.h"
@@ -23,7 +24,7 @@ class NodeSnapshot final : public metrics::Snapshot {
   NodeSnapshot(Node& node, const ClusterConfig& config, const NodeConfig& self,
                const metrics::Histogram& wal_syncs);
 
-  bool collect() override;
+  Step collect() override;
   void write(metrics::Report& report) const override;
 
  private:

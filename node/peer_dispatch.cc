@@ -26,16 +26,20 @@ void PeerDispatch::on_peer_held(PeerId peer, bool held) {
   parts_.memory.on_peer_held(peer, held);
 }
 
-bool PeerDispatch::prepare(const v1::PeerFrame& frame) {
+Step PeerDispatch::prepare(const v1::PeerFrame& frame) {
   LocalQueues& queues = parts_.catalog.local_queues();
-  if (!queues.has_stale_queues()) return true;
-  const auto ready = [&](const auto& use) { return queues.try_catch_up(QueueId{use.queue_id()}); };
-  return std::ranges::all_of(
-             frame.publishes().publishes(),
-             [&](const auto& publish) { return std::ranges::all_of(publish.targets(), ready); }) &&
-         std::ranges::all_of(frame.consumers().commands(),
-                             [&](const auto& command) { return ready(command.subscribe()); }) &&
-         std::ranges::all_of(frame.queue_requests().requests(), ready);
+  if (!queues.has_stale_queues()) return Step::kDone;
+  const auto ready = [&](const auto& use) {
+    return queues.try_catch_up(QueueId{use.queue_id()}) == Step::kDone;
+  };
+  const bool all_ready =
+      std::ranges::all_of(
+          frame.publishes().publishes(),
+          [&](const auto& publish) { return std::ranges::all_of(publish.targets(), ready); }) &&
+      std::ranges::all_of(frame.consumers().commands(),
+                          [&](const auto& command) { return ready(command.subscribe()); }) &&
+      std::ranges::all_of(frame.queue_requests().requests(), ready);
+  return all_ready ? Step::kDone : Step::kRetryLater;
 }
 
 Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bodies) {

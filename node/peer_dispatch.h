@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/base/step.h"
 #include "node/base/peer/peer_handler.h"
 #include "node/catalog/node_catalog.h"
 #include "node/cluster/history/node_history.h"
@@ -31,7 +32,7 @@ class PeerDispatch final : public PeerHandler {
   void on_peer_lost(PeerId peer, const PeerIdentity& identity) override;
   /// Applies pending policy changes to the queues that the frame uses.
   void on_peer_held(PeerId peer, bool held) override;
-  bool prepare(const v1::PeerFrame& frame) override;
+  Step prepare(const v1::PeerFrame& frame) override;
   Status on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bodies) override;
 
  private:

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "common/base/step.h"
 #include "common/metrics/report.h"
 #include "common/metrics/snapshot.h"
 #include "router/catalog/catalog_view.h"
@@ -27,7 +28,7 @@ class RouterSnapshot final : public metrics::Snapshot {
 
   /// Returns the metrics, to which the client protocols add their own.
   metrics::Report& report() { return report_; }
-  bool collect() override { return false; }
+  Step collect() override { return Step::kDone; }
   void write(metrics::Report& to) const override { to.append(report_); }
 
  private:

@@ -95,9 +95,7 @@ std::string change_json(const v1::ClusterChange& change, const std::vector<v1::P
   json.array_field("cancelled_drains", change.cancel_drain());
   json.array_field("cancelled_moves", change.cancel_move());
   json.key("moves").raw(json_array(moves, planned_move_json));
-  json.field("bytes", bytes_to_move(moves)).key("estimated_seconds");
-  const std::optional<std::uint64_t> seconds = estimate_seconds(moves);
-  seconds ? json.value(*seconds) : json.null();
+  json.field("bytes", bytes_to_move(moves)).field("estimated_seconds", estimate_seconds(moves));
   return json.end_object().take() + "\n";
 }
 

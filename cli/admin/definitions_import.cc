@@ -56,7 +56,11 @@ class Importer {
   void try_out(const DefinedObject& object, TrialCatalog& trial) {
     Status status = check(object);
     if (status) status = trial.apply(object.operation);
-    status ? accepted(object) : refused(object, status.message());
+    if (status) {
+      accepted(object);
+    } else {
+      refused(object, status.message());
+    }
   }
 
   /// Sends the requests of one batch together, and waits for their replies.

@@ -74,7 +74,11 @@ class ClusterApply final : public ChangeCommand {
     }
     for (const v1::NodeDescription& node : cluster.nodes()) {
       if (config_.find_node(node.id()) != nullptr) continue;
-      is_drained(cluster, node) ? change_.add_remove(node.id()) : change_.add_drain(node.id());
+      if (is_drained(cluster, node)) {
+        change_.add_remove(node.id());
+      } else {
+        change_.add_drain(node.id());
+      }
     }
     std::ranges::sort(*change_.mutable_add(), {}, &v1::NodeMember::id);
     return {};

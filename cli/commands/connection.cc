@@ -116,7 +116,11 @@ class ConnectionList final : public ClientsCommand {
     array_.begin_array();
     const auto add = [&](const v1::SessionDescription& session) {
       if (is_own(connection, session.id())) return Status();
-      json_ ? (void)array_.raw(connection_json(session)) : add_row(session);
+      if (json_) {
+        array_.raw(connection_json(session));
+      } else {
+        add_row(session);
+      }
       return Status();
     };
     return list(
@@ -278,8 +282,11 @@ class PublisherList final : public ClientsCommand {
 
   int run_with(Console& console, client::Connection& connection) override {
     v1::ListPublishers wanted;
-    exchange_ ? wanted.set_exchange(*exchange_ == "amq.default" ? "" : *exchange_)
-              : wanted.set_queue(queue_);
+    if (exchange_) {
+      wanted.set_exchange(*exchange_ == "amq.default" ? "" : *exchange_);
+    } else {
+      wanted.set_queue(queue_);
+    }
     v1::ListPublishersOk found;
     return list(
         console, connection, "list the publishers",
@@ -318,7 +325,11 @@ class ConsumerList final : public ClientsCommand {
   int run_with(Console& console, client::Connection& connection) override {
     array_.begin_array();
     const auto add = [&](const v1::ConsumerDescription& consumer) {
-      json_ ? (void)array_.raw(consumer_json(consumer)) : add_row(consumer);
+      if (json_) {
+        array_.raw(consumer_json(consumer));
+      } else {
+        add_row(consumer);
+      }
       return Status();
     };
     v1::ListConsumers filter;

@@ -55,8 +55,13 @@ class NodeDrain final : public ChangeCommand {
   }
 
   client::Status prepare(const v1::ClusterStatusOk& /*cluster*/) override {
-    for (const std::string& id : ids_)
-      cancel_ ? change_.add_cancel_drain(id) : change_.add_drain(id);
+    for (const std::string& id : ids_) {
+      if (cancel_) {
+        change_.add_cancel_drain(id);
+      } else {
+        change_.add_drain(id);
+      }
+    }
     return {};
   }
 

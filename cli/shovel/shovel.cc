@@ -64,7 +64,11 @@ void Shovel::apply_routes() {
   }
   for (SourceQueue& queue : queues_) {
     auto kept = routes.extract(queue.progress().queue);
-    kept ? queue.set_route(std::move(kept.mapped())) : queue.retire();
+    if (kept) {
+      queue.set_route(std::move(kept.mapped()));
+    } else {
+      queue.retire();
+    }
   }
   for (auto& [name, route] : routes) {
     const auto unused = std::ranges::find_if(queues_, &SourceQueue::is_reusable);
@@ -140,7 +144,11 @@ void Shovel::poll() {
   if (destination_.link != nullptr) {
     while (const auto event = destination_.link->next_event()) {
       SourceQueue* const queue = queue_of(event->channel);
-      queue != nullptr ? queue->destination().on_event(*event) : output_.on_event(*event);
+      if (queue != nullptr) {
+        queue->destination().on_event(*event);
+      } else {
+        output_.on_event(*event);
+      }
     }
     // An interrupt does not wait for the rate limit, which could take minutes.
     has_work |= output_.send(is_interrupted_ ? nullptr : options_.rate.get(), now);

@@ -22,7 +22,8 @@ struct Limit {
     return (definition.*has)() ? std::optional((definition.*value)()) : std::nullopt;
   }
   void set(Definition& definition, std::optional<Value> limit) const {
-    limit ? (definition.*set_value)(*limit) : (definition.*clear)();
+    if (limit) return (definition.*set_value)(*limit);
+    (definition.*clear)();
   }
 };
 

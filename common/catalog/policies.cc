@@ -168,17 +168,22 @@ std::uint64_t Policies::generation(std::string_view vhost) const {
   return found == by_vhost_.end() ? 0 : found->second.generation;
 }
 
-bool Policies::match(Target target, std::string_view vhost, std::string_view name, Matches& matches,
-                     const std::function<bool()>& should_pause) const {
+void Policies::match(Target target, std::string_view vhost, std::string_view name,
+                     Matches& matches) const {
+  static_cast<void>(match_some(target, vhost, name, matches, [] { return false; }));
+}
+
+Step Policies::match_some(Target target, std::string_view vhost, std::string_view name,
+                          Matches& matches, const std::function<bool()>& should_pause) const {
   if (matches.generation != generation(vhost)) matches = {};
   const auto found = by_vhost_.find(vhost);
-  if (found == by_vhost_.end()) return true;
+  if (found == by_vhost_.end()) return Step::kDone;
   const Vhost& host = found->second;
   matches.generation = host.generation;
   if (is_internal_queue(name)) matches.next = host.order.size();  // no policy applies to it
   for (std::size_t work = 0; matches.next < host.order.size();) {
     if (work >= kWorkBetweenPauses) {
-      if (should_pause && should_pause()) return false;
+      if (should_pause()) return Step::kRetryLater;
       work = 0;
     }
     const Policy& policy = *host.order[matches.next++];
@@ -197,7 +202,7 @@ bool Policies::match(Target target, std::string_view vhost, std::string_view nam
     }
     matches.next = policy.definition->is_operator() ? host.operator_policies : host.order.size();
   }
-  return true;
+  return Step::kDone;
 }
 
 Policies::Alternate Policies::alternate_of(std::string_view vhost,

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "common/base/step.h"
 #include "common/catalog/pattern.h"
 #include "segue/v1/types.pb.h"
 
@@ -73,11 +74,11 @@ class Policies {
 
   /// Finds the policies of a queue: of each kind the highest one that matches, followed by the ones
   /// that it inherits from. Ties go to the name that sorts first.
-  ///
-  /// Calls `should_pause`, if given, after every few milliseconds of work at most. Returns false if
-  /// it paused. A further call with the same `matches` then continues the search.
-  bool match(Target target, std::string_view vhost, std::string_view name, Matches& matches,
-             const std::function<bool()>& should_pause = {}) const;
+  void match(Target target, std::string_view vhost, std::string_view name, Matches& matches) const;
+  /// Like match(), but calls `should_pause` after every few milliseconds of work at most. Returns
+  /// kRetryLater if it paused. A further call with the same `matches` then continues the search.
+  Step match_some(Target target, std::string_view vhost, std::string_view name, Matches& matches,
+                  const std::function<bool()>& should_pause) const;
 
   struct Alternate {
     std::string_view exchange;  // empty if there is none

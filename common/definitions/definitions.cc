@@ -244,7 +244,11 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
     partitioning.match(policy_target(queue), key.first, key.second, matches);
     const bool needs_policies =
         !matches.policies.empty() || is_stream(queue) || number_of(queue, kPartitions) > 1;
-    needs_policies ? after_policies.push_back(&queue) : add_queue(queue);
+    if (needs_policies) {
+      after_policies.push_back(&queue);
+    } else {
+      add_queue(queue);
+    }
   }
   // Create the highest policies first, so that a lower one never applies to an exempted queue. An
   // operator policy comes last, because it may rely on a policy's dead-letter exchange.

@@ -62,7 +62,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
         socket_, transport, tcp::ClientCertificate::kIgnored,
         [this](const Status&) { address_ = socket_.address().text(); },
         [self = shared_from_this()](const std::optional<std::string>& failure) {
-          failure ? self->close() : self->begin_request();
+          if (failure) return self->close();
+          self->begin_request();
         });
   }
 
@@ -95,10 +96,12 @@ class Connection : public std::enable_shared_from_this<Connection> {
     const std::optional<std::size_t> bytes =
         socket_.read({static_cast<char*>(input_.prepare(kReadBytes).data()), kReadBytes});
     // The client may still read a response after it has finished sending.
-    if (!bytes) return state_ == State::kWriting ? void() : close();
+    if (!bytes && state_ == State::kWriting) return;
+    if (!bytes) return close();
     if (state_ == State::kLingering) return read();
     input_.commit(*bytes);
-    state_ == State::kReading ? parse() : watch_for_disconnect();
+    if (state_ == State::kReading) return parse();
+    watch_for_disconnect();
   }
 
   void watch_for_disconnect() {
@@ -111,7 +114,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
     socket_.write(sent < head_.size() ? std::string_view(head_).substr(sent)
                                       : std::string_view(body_).substr(sent - head_.size()),
                   [self = shared_from_this(), step, sent](std::size_t bytes) {
-                    bytes == 0 ? self->close() : self->write(step, sent + bytes);
+                    if (bytes == 0) return self->close();
+                    self->write(step, sent + bytes);
                   });
   }
 

@@ -100,10 +100,18 @@ bool MessageBatch::read_columns() {
     // A packed field that occurs twice is unusual too.
     usual = usual && (sizes ? offsets_.size() == 1 : header_index_.empty());
     if (!usual) return;
-    sizes ? offsets_.reserve(numbers + 1) : header_index_.reserve(numbers);
+    if (sizes) {
+      offsets_.reserve(numbers + 1);
+    } else {
+      header_index_.reserve(numbers);
+    }
     for (std::uint64_t number = 0; wire::read_varint(bytes, &number);) {
       const auto value = static_cast<std::uint32_t>(number);
-      sizes ? offsets_.push_back(offsets_.back() + value) : header_index_.push_back(value);
+      if (sizes) {
+        offsets_.push_back(offsets_.back() + value);
+      } else {
+        header_index_.push_back(value);
+      }
     }
     usual = bytes.empty();
   };

@@ -135,9 +135,9 @@ class Exporter::State : public std::enable_shared_from_this<State> {
   void collect(Collection collection) {
     const TimePoint began = clock_.now();
     if (collection.snapshot == nullptr) collection.snapshot = new_snapshot_();
-    const bool more = collection.snapshot->collect();
+    const Step step = collection.snapshot->collect();
     collection.loop_time += clock_.now() - began;
-    if (more) return post_collect(std::move(collection));
+    if (step == Step::kRetryLater) return post_collect(std::move(collection));
     collection.longest_iteration = loop_timer_.longest();
     const std::lock_guard lock(mutex_);
     collected_ = std::move(collection);

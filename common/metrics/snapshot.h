@@ -1,5 +1,7 @@
 #pragma once
 
+#include "common/base/step.h"
+
 namespace segue::metrics {
 
 class Report;
@@ -8,9 +10,9 @@ class Report;
 class Snapshot {
  public:
   virtual ~Snapshot() = default;
-  /// Copies a bounded part of the statistics, and returns true if more remains. Runs on the event
-  /// loop, once per iteration.
-  virtual bool collect() = 0;
+  /// Copies a bounded part of the statistics, and returns kRetryLater if more remains. Runs on the
+  /// event loop, once per iteration.
+  virtual Step collect() = 0;
   /// Runs on the exporter's thread after the last collect(), so it must use only the copy.
   virtual void write(Report& report) const = 0;
 };

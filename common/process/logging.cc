@@ -100,7 +100,11 @@ class Logger::RateLimits {
     }
     if (shard && window.shards.insert(*shard).second) return decision;
     decision.write = window.written < per_second_;
-    decision.write ? ++window.written : ++window.suppressed;
+    if (decision.write) {
+      ++window.written;
+    } else {
+      ++window.suppressed;
+    }
     return decision;
   }
 

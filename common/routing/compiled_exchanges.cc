@@ -52,7 +52,7 @@ CompiledExchanges::~CompiledExchanges() {
   state_.remove_listener(this);
 }
 
-bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message,
+Step CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message,
                               RouteWalk& walk, RoutingBudget& budget) {
   if (exchange.name().empty()) {
     // The default exchange routes to the queues that the keys name.
@@ -69,7 +69,7 @@ bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const Rout
   }
   while (walk.current_ < walk.visits_.size() ||
          (walk.destinations_.empty() && walk.alternates_begin_ < walk.visits_.size())) {
-    if (budget.exhausted()) return false;
+    if (budget.exhausted()) return Step::kRetryLater;
     if (walk.alternates_begin_ < walk.alternates_end_) {
       visit_alternate(walk.visits_[walk.alternates_begin_++], walk, budget);
     } else if (walk.current_ < walk.visits_.size()) {
@@ -82,14 +82,14 @@ bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const Rout
   }
   walk.remove_duplicates();
   walk.generation_ = 0;
-  return true;
+  return Step::kDone;
 }
 
 void CompiledExchanges::step(const RoutedMessage& message, RouteWalk& walk, RoutingBudget& budget) {
   budget.spend(kLookupWork);
   const ExchangeNumber number = walk.visits_[walk.current_].first;
   Exchange* const exchange = find(number);
-  if (exchange != nullptr && !compile(number, *exchange, budget)) return;
+  if (exchange != nullptr && compile(number, *exchange, budget) == Step::kRetryLater) return;
   ExchangeRouter* const router = exchange == nullptr ? nullptr : exchange->router.get();
   const std::size_t steps = router == nullptr ? 0 : router->step_count(message);
   if (router != nullptr) {
@@ -177,7 +177,7 @@ CompiledExchanges::Exchange* CompiledExchanges::find(ExchangeNumber number) {
   return found == exchanges_.end() ? nullptr : &found->second;
 }
 
-bool CompiledExchanges::compile(ExchangeNumber number, Exchange& exchange, RoutingBudget& budget) {
+Step CompiledExchanges::compile(ExchangeNumber number, Exchange& exchange, RoutingBudget& budget) {
   if (!std::exchange(exchange.opened, true)) open(exchange);
   while (!exchange.uncompiled.empty() && !budget.exhausted()) {
     budget.spend(kLookupWork);
@@ -188,7 +188,7 @@ bool CompiledExchanges::compile(ExchangeNumber number, Exchange& exchange, Routi
     exchange.uncompiled.pop_back();
     if (exchange.uncompiled.empty()) exchange.uncompiled.shrink_to_fit();
   }
-  return exchange.uncompiled.empty();
+  return exchange.uncompiled.empty() ? Step::kDone : Step::kRetryLater;
 }
 
 void CompiledExchanges::open(Exchange& exchange) {

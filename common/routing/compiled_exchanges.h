@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/step.h"
 #include "common/catalog/catalog_state.h"
 #include "common/routing/exchange_router.h"
 #include "common/routing/routing_budget.h"
@@ -98,10 +99,10 @@ class CompiledExchanges final : private CatalogState::Listener {
   CompiledExchanges(const CompiledExchanges&) = delete;
   CompiledExchanges& operator=(const CompiledExchanges&) = delete;
 
-  /// Routes `message` from `exchange`, which must be in the catalog. Returns true if `walk` holds
-  /// the result, or false if the budget ran out. Then call it again later with the same message
-  /// and walk. A binding that changes in between may or may not apply.
-  bool match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message, RouteWalk& walk,
+  /// Routes `message` from `exchange`, which must be in the catalog. Returns kDone if `walk` holds
+  /// the result, or kRetryLater if the budget ran out. Then call it again later with the same
+  /// message and walk. A binding that changes in between may or may not apply.
+  Step match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message, RouteWalk& walk,
              RoutingBudget& budget);
 
   std::size_t cache_bytes() const { return cache_bytes_; }
@@ -131,8 +132,8 @@ class CompiledExchanges final : private CatalogState::Listener {
   ExchangeNumber number_of(const Key& key);
   /// Returns null if the exchange was deleted.
   Exchange* find(ExchangeNumber number);
-  /// Compiles until the budget runs out. Returns true if the routing table is complete.
-  bool compile(ExchangeNumber number, Exchange& exchange, RoutingBudget& budget);
+  /// Compiles until the budget runs out. Returns kDone if the routing table is complete.
+  Step compile(ExchangeNumber number, Exchange& exchange, RoutingBudget& budget);
   void open(Exchange& exchange);
   void bind(ExchangeNumber number, Exchange& exchange, const v1::BindingDefinition& binding);
   /// Discards an exchange's routing table. `deleted` means that its number is not needed any more.

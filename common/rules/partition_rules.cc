@@ -33,8 +33,9 @@ Policies::Matches partition_policies(const Policies& policies, const v1::QueueDe
   if (number_of(queue, kPartitions) > 1 ||
       std::ranges::any_of(policies.list(queue.vhost(), "", policies.size(queue.vhost()).policies),
                           [](const auto* policy) { return sets_partitions(*policy); })) {
-    policies.match(policy_target(queue), queue.vhost(), queue.name(), matches,
-                   [&] { return matches.work.total > kMaxMatchingWork; });
+    const auto gives_up = [&] { return matches.work.total > kMaxMatchingWork; };
+    static_cast<void>(
+        policies.match_some(policy_target(queue), queue.vhost(), queue.name(), matches, gives_up));
   }
   return matches;
 }

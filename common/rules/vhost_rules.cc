@@ -128,9 +128,9 @@ Status decide_delete_vhost(const CatalogState& state, const std::string& name,
   return {};
 }
 
-bool deletion_step(const CatalogState& state, const std::string& vhost, std::size_t max,
+Step deletion_step(const CatalogState& state, const std::string& vhost, std::size_t max,
                    std::vector<v1::CatalogChange>& changes) {
-  if (delete_one_object(state, vhost, changes)) return false;
+  if (delete_one_object(state, vhost, changes)) return Step::kRetryLater;
   for (const bool is_operator : {false, true}) {
     for (const auto* policy : state.policies().list(vhost, "", max - changes.size(), is_operator)) {
       *changes.emplace_back().mutable_policy_deleted() = policy_key(*policy);
@@ -150,9 +150,9 @@ bool deletion_step(const CatalogState& state, const std::string& vhost, std::siz
     key.set_vhost(vhost);
     key.set_user(user->name());
   }
-  if (!changes.empty()) return false;
+  if (!changes.empty()) return Step::kRetryLater;
   changes.emplace_back().set_vhost_deleted(vhost);
-  return true;
+  return Step::kDone;
 }
 
 }  // namespace segue

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/step.h"
 #include "common/catalog/catalog_state.h"
 #include "common/rules/catalog_rules.h"
 #include "segue/v1/catalog.pb.h"
@@ -28,9 +29,9 @@ Status decide_delete_vhost(const CatalogState& state, const std::string& name,
                            CatalogDecision& decision);
 
 /// Computes the next step of deleting a virtual host: one binding, queue or exchange, or else about
-/// `max` policies and permissions. Apply the changes before calling again. Returns true for the
+/// `max` policies and permissions. Apply the changes before calling again. Returns kDone for the
 /// final step, which deletes the virtual host itself.
-bool deletion_step(const CatalogState& state, const std::string& vhost, std::size_t max,
+Step deletion_step(const CatalogState& state, const std::string& vhost, std::size_t max,
                    std::vector<v1::CatalogChange>& changes);
 
 }  // namespace segue

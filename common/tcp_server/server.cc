@@ -109,7 +109,8 @@ void ServerLoop::open(ClientSocket& socket, Transport transport, ClientCertifica
   if (!proxies.contains(socket.address())) return secure();
   socket.read_proxy_header([=](const Status& header) {
     proxied(header);
-    header ? secure() : done("");
+    if (header) return secure();
+    done("");
   });
 }
 

@@ -124,7 +124,10 @@ class SocketSet::Connection final : public Socket {
   bool waits_to_read() const {
     return before_read_ == Next::kReadable || before_read_ == Next::kWritable;
   }
-  void emit(SocketEvent event) { websocket_ ? websocket_->on_event(event) : set_.handler_(event); }
+  void emit(SocketEvent event) {
+    if (websocket_) return websocket_->on_event(event);
+    set_.handler_(event);
+  }
 
   void schedule() {
     if (!std::exchange(scheduled_, true)) set_.ready_.push_back(id_);

@@ -326,23 +326,23 @@ void CatalogLeader::step() {
 void CatalogLeader::continue_vhost_deletion() {
   log_batch();
   ClosingVhost& target = closing_vhosts_.front();
-  const bool deleted = delete_some_objects(target.name);
+  const Step step = delete_some_objects(target.name);
   if (const Status proposed = propose(); !proposed.is_ok()) return defer_deletion(proposed);
-  if (!deleted) return;
+  if (step == Step::kRetryLater) return;
   for (Reply& reply : target.replies) pending_.back().replies.push_back({std::move(reply), {}});
   closing_vhosts_.pop_front();
 }
 
-bool CatalogLeader::delete_some_objects(const std::string& vhost) {
-  bool deleted = false;
+Step CatalogLeader::delete_some_objects(const std::string& vhost) {
   const std::uint64_t limit = work_ + kWorkPerIteration;
-  for (std::size_t changes = 0; changes < kDeletesPerIteration && work_ < limit && !deleted;) {
+  for (std::size_t changes = 0; changes < kDeletesPerIteration && work_ < limit;) {
     std::vector<v1::CatalogChange> next;
-    deleted = deletion_step(proposed_state_, vhost, kDeletesPerIteration, next);
+    const Step step = deletion_step(proposed_state_, vhost, kDeletesPerIteration, next);
     changes += next.size();
     change(next);
+    if (step == Step::kDone) return step;
   }
-  return deleted;
+  return Step::kRetryLater;
 }
 
 void CatalogLeader::defer_deletion(const Status& reason) {

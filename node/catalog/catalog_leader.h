@@ -10,6 +10,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/random.h"
+#include "common/base/step.h"
 #include "common/catalog/catalog_state.h"
 #include "common/process/logging.h"
 #include "common/rules/catalog_rules.h"
@@ -154,7 +155,7 @@ class CatalogLeader {
   void delete_orphans();
   void continue_vhost_deletion();
   void delete_vhost(const std::string& name, std::vector<v1::CatalogChange>& closing, Reply reply);
-  bool delete_some_objects(const std::string& vhost);
+  Step delete_some_objects(const std::string& vhost);
   void defer_deletion(const Status& reason);
   void create_cluster();
   void begin_epoch();

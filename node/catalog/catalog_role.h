@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 
+#include "common/base/step.h"
 #include "node/catalog/catalog_follower.h"
 #include "node/catalog/catalog_leader.h"
 #include "node/catalog/stale_leader_detector.h"
@@ -16,7 +17,7 @@ namespace segue::node {
 class CatalogRole {
  public:
   /// What a node that does not lead must do next.
-  struct Step {
+  struct Decision {
     enum class Action { kWait, kLead, kFollow, kStopFollowing };
     Action action = Action::kWait;
     std::string source = {};  // the node to follow
@@ -26,11 +27,11 @@ class CatalogRole {
   virtual ~CatalogRole() = default;
 
   /// Call once, after the catalog is loaded. Returns kWait if the leader is not decided yet.
-  virtual Step::Action on_loaded(TimePoint now) = 0;
+  virtual Decision::Action on_loaded(TimePoint now) = 0;
   /// `follower` may be null. `newer_node` is empty, or a reachable node that knows of a handover
   /// that this node has missed.
-  virtual Step next_step(const CatalogFollower* follower, const std::string& newer_node,
-                         TimePoint now) = 0;
+  virtual Decision next_step(const CatalogFollower* follower, const std::string& newer_node,
+                             TimePoint now) = 0;
   /// Returns CORRUPTION if the node stores a queue that an up-to-date catalog would have to know.
   virtual Status check_stored_queues() const = 0;
   /// Call once per loop iteration. `leader` is null unless this node leads. Returns true if
@@ -45,9 +46,10 @@ class CatalogRole {
   virtual StaleLeaderDetector on_leading(CatalogLeader& leader, TimePoint now) = 0;
   /// Call on each tick while this node is draining and `successor` could take over from `leader`.
   virtual void on_draining(CatalogLeader& leader, const std::string& successor) = 0;
-  /// Makes `leader` resign if it must. Returns true once it has no entries left to wait for. The
-  /// caller must then destroy it. `missed_handover` means that another node has a higher term.
-  virtual bool step_down(CatalogLeader& leader, bool missed_handover) = 0;
+  /// Makes `leader` resign if it must. Returns kDone once it has resigned and has no entries left
+  /// to wait for. The caller must then destroy it. `missed_handover` means that another node has a
+  /// higher term.
+  virtual Step step_down(CatalogLeader& leader, bool missed_handover) = 0;
 };
 
 }  // namespace segue::node

@@ -109,26 +109,26 @@ void LocalQueues::remove_shard(ShardId shard) {
   for (const QueueId id : by_shard_[shard]) queues_.erase(id);
 }
 
-bool LocalQueues::match(const v1::QueueDefinition& queue, Duration budget) {
+Step LocalQueues::match(const v1::QueueDefinition& queue, Duration budget) {
   const QueueId id(queue.id());
   const std::uint64_t generation = state_.policies().generation(queue.vhost());
   if (generation == 0) {
     matches_.erase(id);
     paused_.erase(id);
   }
-  if (matches_of(id).generation == generation) return true;
-  if (spent_ >= budget) return false;
+  if (matches_of(id).generation == generation) return Step::kDone;
+  if (spent_ >= budget) return Step::kRetryLater;
   const TimePoint start = parts_.clock.now();
   const auto spent = [&] { return spent_ + (parts_.clock.now() - start); };
   Policies::Matches& search = paused_[id];
   const auto target = policy_target(*state_.find_queue(QueueId(public_id(queue))));
-  const bool finished = state_.policies().match(target, queue.vhost(), queue.name(), search,
-                                                [&] { return spent() >= budget; });
+  const Step step = state_.policies().match_some(target, queue.vhost(), queue.name(), search,
+                                                 [&] { return spent() >= budget; });
   spent_ = spent();
-  if (!finished) return false;
+  if (step == Step::kRetryLater) return step;
   matches_[id] = std::move(search);
   paused_.erase(id);
-  return true;
+  return Step::kDone;
 }
 
 const Policies::Matches& LocalQueues::matches_of(QueueId queue) const {
@@ -140,7 +140,7 @@ const Policies::Matches& LocalQueues::matches_of(QueueId queue) const {
 void LocalQueues::add(const v1::QueueDefinition& queue) {
   const QueueId id(queue.id());
   const bool was_added = queues_[id].has_value();
-  if (!match(queue, kMatchingBudget)) {
+  if (match(queue, kMatchingBudget) == Step::kRetryLater) {
     pending_[queue.vhost()].queues.push_back(id);
     if (is_stream(queue)) {
       // Suspend its retention until then, because a new policy may have lengthened it.
@@ -188,40 +188,41 @@ v1::QueueDefinition LocalQueues::with_arguments(const v1::QueueDefinition& queue
   return definition;
 }
 
-bool LocalQueues::refresh(QueueId queue, Duration budget) {
+Step LocalQueues::refresh(QueueId queue, Duration budget) {
   const v1::QueueDefinition* definition = state_.find_queue(queue);
-  if (definition == nullptr) return true;
+  if (definition == nullptr) return Step::kDone;
   const std::uint64_t before = matches_of(queue).generation;
-  if (!match(*definition, budget)) return false;
+  if (match(*definition, budget) == Step::kRetryLater) return Step::kRetryLater;
   const Policies::Matches& matches = matches_of(queue);
   const auto served = queues_.find(queue);
-  if (served == queues_.end() || (served->second && matches.generation == before)) return true;
+  if (served == queues_.end() || (served->second && matches.generation == before))
+    return Step::kDone;
   if (served->second != identity_of(matches)) define(*definition);
-  return true;
+  return Step::kDone;
 }
 
-bool LocalQueues::prepare(QueueId queue, Duration budget) {
+Step LocalQueues::prepare(QueueId queue, Duration budget) {
   const auto served = queues_.find(queue);
   const v1::QueueDefinition* definition = state_.find_queue(queue);
-  if (served == queues_.end() || definition == nullptr) return true;
+  if (served == queues_.end() || definition == nullptr) return Step::kDone;
   const auto pending = pending_.find(definition->vhost());
-  if (pending == pending_.end()) return true;
+  if (pending == pending_.end()) return Step::kDone;
   Duration& delay = pending->second.delay;
   if (delay >= kMaxMatchingDelay) {
     if (!served->second) parts_.add(before_policies(with_arguments(*definition)));
-    return true;
+    return Step::kDone;
   }
   const Duration before = spent_;
-  const bool finished = refresh(queue, budget);
+  const Step step = refresh(queue, budget);
   delay += std::max(spent_ - before - kOrdinaryMatch, Duration{0});
-  return finished;
+  return step;
 }
 
 void LocalQueues::catch_up(QueueId queue) {
-  prepare(queue, Duration::max());
+  static_cast<void>(prepare(queue, Duration::max()));
 }
 
-bool LocalQueues::try_catch_up(QueueId queue) {
+Step LocalQueues::try_catch_up(QueueId queue) {
   return prepare(queue, kMatchingBudget);
 }
 
@@ -255,7 +256,7 @@ void LocalQueues::step() {
       }
     }
     if (!pending.queues.empty()) {
-      if (!refresh(pending.queues.front(), kStepMatchingBudget)) return;
+      if (refresh(pending.queues.front(), kStepMatchingBudget) == Step::kRetryLater) return;
       pending.queues.pop_front();
     }
     if (pending.queues.empty() && !pending.then_all) pending_.erase(at);

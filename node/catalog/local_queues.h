@@ -11,6 +11,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/ids.h"
+#include "common/base/step.h"
 #include "common/catalog/catalog_state.h"
 #include "common/process/logging.h"
 #include "node/queues/policy_source.h"
@@ -54,8 +55,8 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   void remove_shard(ShardId shard) override;
   bool has_stale_queues() const override { return !pending_.empty(); }
   void catch_up(QueueId queue) override;
-  /// Like catch_up(), but gives up and returns false once this loop iteration's budget is used.
-  bool try_catch_up(QueueId queue);
+  /// Like catch_up(), but returns kRetryLater once this loop iteration's budget is used.
+  Step try_catch_up(QueueId queue);
   /// Applies the current policies to the served streams, or suspends their retention until step()
   /// does. Call before retention begins, because the node may have missed policies while down.
   void update_streams();
@@ -74,13 +75,14 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
     Duration delay{0};      // how long its expensive matches have kept requests waiting
   };
 
-  /// Updates the queue's entry in `matches_`. Returns false if `spent_` reaches `budget` first.
-  bool match(const v1::QueueDefinition& queue, Duration budget);
+  /// Updates the queue's entry in `matches_`. Returns kRetryLater if `spent_` reaches `budget`
+  /// first.
+  Step match(const v1::QueueDefinition& queue, Duration budget);
   const Policies::Matches& matches_of(QueueId queue) const;
   /// Like match(), but also passes any new settings of a served queue to Parts::add.
-  bool refresh(QueueId queue, Duration budget);
-  /// Makes a queue ready for use. Returns false if `spent_` reaches `budget` first.
-  bool prepare(QueueId queue, Duration budget);
+  Step refresh(QueueId queue, Duration budget);
+  /// Makes a queue ready for use. Returns kRetryLater if `spent_` reaches `budget` first.
+  Step prepare(QueueId queue, Duration budget);
   /// Adds or updates a queue of a serving shard.
   void add(const v1::QueueDefinition& queue);
   void define(const v1::QueueDefinition& queue);

@@ -74,8 +74,8 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db, const PackedEnt
                          [this](const auto& vhost) { parts_.memory.update_vhost(vhost); }});
   queues_->on_reset();
   parts_.memory.follow_policies(*queues_);
-  const CatalogRole::Step::Action first = role().on_loaded(parts_.clock.now());
-  const bool is_leader = first == CatalogRole::Step::Action::kLead;
+  const CatalogRole::Decision::Action first = role().on_loaded(parts_.clock.now());
+  const bool is_leader = first == CatalogRole::Decision::Action::kLead;
   parts_.log.info(
       "catalog_loaded",
       {{"index", state().index()}, {"queues", state().queue_count()}, {"leads", is_leader}});
@@ -92,7 +92,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db, const PackedEnt
   update_members();
   if (!state().members().empty() && members_.contains(self())) membership_ = Membership::kMember;
   if (is_leader) return start_leader();
-  if (first == CatalogRole::Step::Action::kFollow) options_.definitions.clear();
+  if (first == CatalogRole::Decision::Action::kFollow) options_.definitions.clear();
   update_role(parts_.clock.now());
   return {};
 }
@@ -143,21 +143,21 @@ bool NodeCatalog::is_current() const {
 void NodeCatalog::update_role(TimePoint now) {
   const std::string newer_node = search_.newer_node();
   if (leads()) {
-    if (!role().step_down(leadership_->leader(), !newer_node.empty())) return;
+    if (role().step_down(leadership_->leader(), !newer_node.empty()) == Step::kRetryLater) return;
     leadership_.reset();
     feed().set_leads(false);
     feed().set_freshness(v1::CATALOG_FRESHNESS_CURRENT);
   }
-  const CatalogRole::Step step = role().next_step(
+  const CatalogRole::Decision decision = role().next_step(
       follower_ ? &*follower_ : nullptr, endpoint_of(newer_node).empty() ? "" : newer_node, now);
-  switch (step.action) {
-    case CatalogRole::Step::Action::kWait:
+  switch (decision.action) {
+    case CatalogRole::Decision::Action::kWait:
       return;
-    case CatalogRole::Step::Action::kLead:
+    case CatalogRole::Decision::Action::kLead:
       return take_over(now);
-    case CatalogRole::Step::Action::kFollow:
-      return follow(step, now);
-    case CatalogRole::Step::Action::kStopFollowing:
+    case CatalogRole::Decision::Action::kFollow:
+      return follow(decision, now);
+    case CatalogRole::Decision::Action::kStopFollowing:
       return stop_following(now);
   }
 }
@@ -172,13 +172,13 @@ void NodeCatalog::take_over(TimePoint now) {
   parts_.log.info("catalog_taken_over", {{"term", state().leader().catalog_term()}});
 }
 
-void NodeCatalog::follow(const CatalogRole::Step& step, TimePoint now) {
-  const std::string endpoint = endpoint_of(step.source);
-  if (!follower_.has_value() || follower_->link().node_id() != step.source ||
+void NodeCatalog::follow(const CatalogRole::Decision& decision, TimePoint now) {
+  const std::string endpoint = endpoint_of(decision.source);
+  if (!follower_.has_value() || follower_->link().node_id() != decision.source ||
       follower_->link().endpoint() != endpoint) {
     stop_following(now);
     CatalogFollower::Options options{options_.link};
-    options.link.node_id = step.source;
+    options.link.node_id = decision.source;
     options.link.endpoint = endpoint;
     // Tell the source about the stored queues, so that a leader that lacks them learns that it is
     // stale. Once this node has caught up, its catalog position implies them.
@@ -187,7 +187,7 @@ void NodeCatalog::follow(const CatalogRole::Step& step, TimePoint now) {
     follower_.emplace(std::move(options), parts_.connect(endpoint), copy_, parts_.clock,
                       parts_.random, parts_.log, [this] { on_caught_up(); });
   }
-  if (step.any_source) follower_->accept_any_source();
+  if (decision.any_source) follower_->accept_any_source();
 }
 
 void NodeCatalog::stop_following(TimePoint now) {

@@ -169,7 +169,7 @@ class NodeCatalog {
   /// Starts or stops leading, and connects to the node that this one should follow.
   void update_role(TimePoint now);
   void take_over(TimePoint now);
-  void follow(const CatalogRole::Step& step, TimePoint now);
+  void follow(const CatalogRole::Decision& decision, TimePoint now);
   void stop_following(TimePoint now);
   void search_for_leader(TimePoint now);
   /// Passes the numbers of nodes and routers on to the components that depend on them.

@@ -51,7 +51,8 @@ void PartitionKeeper::on_defined(const v1::QueueDefinition& queue) {
 void PartitionKeeper::on_tick(TimePoint now) {
   const auto advance_all = [&](auto& entries) {
     for (auto at = entries.begin(); at != entries.end();)
-      at = advance(at->first, at->second, now) ? std::next(at) : entries.erase(at);
+      at = advance(at->first, at->second, now) == Step::kRetryLater ? std::next(at)
+                                                                    : entries.erase(at);
   };
   for (const QueueId id : memory_.take_exclusively_consumed()) exclusives_.try_emplace(id);
   advance_all(exclusives_);
@@ -78,34 +79,35 @@ std::string PartitionKeeper::refusal(QueueId id) const {
   return found == resizes_.end() ? "" : found->second.refusal;
 }
 
-bool PartitionKeeper::advance(QueueId id, Exclusive& exclusive, TimePoint now) {
+Step PartitionKeeper::advance(QueueId id, Exclusive& exclusive, TimePoint now) {
   const v1::QueueDefinition* const queue = catalog_.state().find_queue(id);
   // Temporary queues, such as those for direct replies, and MQTT sessions never have partitions.
   if (queue == nullptr || queue->had_exclusive_consumer() || queue->exclusive() ||
       queue->auto_delete() || is_mqtt_session_queue(queue->name()))
-    return false;
+    return Step::kDone;
   v1::PartitionOp report;
   report.set_queue_id(id.value);
   report.set_had_exclusive_consumer(true);
   if (now >= exclusive.due) send(report, now, exclusive.due);
-  return true;
+  return Step::kRetryLater;
 }
 
-bool PartitionKeeper::advance(QueueId id, Resize& resize, TimePoint now) {
+Step PartitionKeeper::advance(QueueId id, Resize& resize, TimePoint now) {
   // Recording an exclusive consumer defines the queue again, which may cancel the resize.
-  if (now < resize.due || exclusives_.contains(id) || resize_requests_ == tick_limit_) return true;
-  if (!memory_.statistics(id)) return false;  // the queue was deleted or has moved
+  if (now < resize.due || exclusives_.contains(id) || resize_requests_ == tick_limit_)
+    return Step::kRetryLater;
+  if (!memory_.statistics(id)) return Step::kDone;  // the queue was deleted or has moved
   send(resize.request, now, resize.due);
   resize.due += static_cast<int>(resize_requests_++ % resizes_.size()) * kResizeRepeatSpacing;
-  return true;
+  return Step::kRetryLater;
 }
 
-bool PartitionKeeper::advance(QueueId id, Sealed& sealed, TimePoint now) {
+Step PartitionKeeper::advance(QueueId id, Sealed& sealed, TimePoint now) {
   using enum MemoryDataCenter::Remainder;
   const v1::QueueDefinition* const queue = catalog_.state().find_queue(id);
   const v1::Partition* const own = queue == nullptr ? nullptr : find_partition(*queue, id.value);
   const auto remainder = own == nullptr ? kUnknown : memory_.remainder_of(id, sealed.sync);
-  if (remainder == kUnknown) return false;
+  if (remainder == kUnknown) return Step::kDone;
   const v1::QueueDefinition* const whole = catalog_.state().find_queue(QueueId(public_id(*queue)));
   if (remainder == kBacklog && own->state() == v1::Partition::STATE_DRAINING && whole != nullptr) {
     warn_if_delayed(*queue, sealed, now);
@@ -114,13 +116,18 @@ bool PartitionKeeper::advance(QueueId id, Sealed& sealed, TimePoint now) {
     sealed.draining_since.reset();
   }
   // After a restart with an older catalog, the partition would accept messages again.
-  if (remainder == kBacklog || catalog_.saved_index() < sealed.seen_at) return true;
-  if (remainder == kDelayedOrDead && own->state() == v1::Partition::STATE_DRAINED) return true;
+  if (remainder == kBacklog || catalog_.saved_index() < sealed.seen_at) return Step::kRetryLater;
+  if (remainder == kDelayedOrDead && own->state() == v1::Partition::STATE_DRAINED)
+    return Step::kRetryLater;
   v1::PartitionOp report;
   report.set_queue_id(public_id(*queue));
-  remainder == kNothing ? report.set_emptied(id.value) : report.set_drained(id.value);
+  if (remainder == kNothing) {
+    report.set_emptied(id.value);
+  } else {
+    report.set_drained(id.value);
+  }
   if (now >= sealed.due) send(report, now, sealed.due);
-  return true;
+  return Step::kRetryLater;
 }
 
 void PartitionKeeper::report_keys(const v1::QueueDefinition& queue, QueueId id, Sealed& sealed,

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "common/base/step.h"
 #include "common/process/logging.h"
 #include "node/catalog/catalog_copy.h"
 #include "node/shards/host/memory_data_center.h"
@@ -53,10 +54,10 @@ class PartitionKeeper {
     TimePoint due{};
   };
 
-  /// These return false once nothing is left to do.
-  bool advance(QueueId id, Exclusive& exclusive, TimePoint now);
-  bool advance(QueueId id, Resize& resize, TimePoint now);
-  bool advance(QueueId id, Sealed& sealed, TimePoint now);
+  /// These return kDone once nothing is left to do.
+  Step advance(QueueId id, Exclusive& exclusive, TimePoint now);
+  Step advance(QueueId id, Resize& resize, TimePoint now);
+  Step advance(QueueId id, Sealed& sealed, TimePoint now);
   /// Reports the keys that a draining partition of `queue` still has, if the catalog lists others.
   void report_keys(const v1::QueueDefinition& queue, QueueId id, Sealed& sealed, TimePoint now);
   /// Logs one warning if the partition's backlog holds up a resize for 10 s.

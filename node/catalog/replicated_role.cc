@@ -87,29 +87,29 @@ std::uint64_t ReplicatedRole::last_committed() const {
   return committed.empty() ? 0 : committed.back().index;
 }
 
-CatalogRole::Step::Action ReplicatedRole::on_loaded(TimePoint now) {
+CatalogRole::Decision::Action ReplicatedRole::on_loaded(TimePoint now) {
   if (const ReplicaLog* log = catalog_shard_log(memory_)) {
     own_log_end_ = last_carried_index(*log, copy_.state().index());
     own_log_due_ = now + kOwnLogWait;
   }
-  return Step::Action::kWait;
+  return Decision::Action::kWait;
 }
 
-CatalogRole::Step ReplicatedRole::next_step(const CatalogFollower* follower,
-                                            const std::string& newer_node, TimePoint now) {
+CatalogRole::Decision ReplicatedRole::next_step(const CatalogFollower* follower,
+                                                const std::string& newer_node, TimePoint now) {
   if (serves_catalog_shard(memory_)) {
     // Apply all committed entries before leading. Otherwise, this node would reuse their indexes
     // for different changes.
-    return {last_committed() > copy_.state().index().value ? Step::Action::kWait
-                                                           : Step::Action::kLead};
+    return {last_committed() > copy_.state().index().value ? Decision::Action::kWait
+                                                           : Decision::Action::kLead};
   }
   // A partly received feed may name a former leader, so wait for the rest before deciding.
   if (follower != nullptr && follower->is_catching_up()) return {};
   const std::string usual = source_.empty() ? leader_id() : source_;
   const std::string& source = newer_node.empty() ? usual : newer_node;
   // This node is about to serve the shard, so poll() takes the entries from its own log.
-  if (source == options_.leader.node_id) return {Step::Action::kStopFollowing};
-  return awaits_own_log(now) ? Step() : Step{Step::Action::kFollow, source, true};
+  if (source == options_.leader.node_id) return {Decision::Action::kStopFollowing};
+  return awaits_own_log(now) ? Decision() : Decision{Decision::Action::kFollow, source, true};
 }
 
 bool ReplicatedRole::poll(CatalogLeader* leader, TimePoint now) {
@@ -154,16 +154,17 @@ StaleLeaderDetector ReplicatedRole::on_leading(CatalogLeader& leader, TimePoint 
   return {};
 }
 
-bool ReplicatedRole::step_down(CatalogLeader& leader, bool /*missed_handover*/) {
+Step ReplicatedRole::step_down(CatalogLeader& leader, bool /*missed_handover*/) {
   const ReplicaLog* log = catalog_shard_log(memory_);
   const bool same_epoch = log != nullptr && log->leading_epoch() == epoch_;
-  if (same_epoch && serves_catalog_shard(memory_) && !leader.has_resigned()) return false;
+  if (same_epoch && serves_catalog_shard(memory_) && !leader.has_resigned())
+    return Step::kRetryLater;
   leader.resign();
   // A shard that pauses for a handover still commits its entries. Wait for them, so that their
   // clients get real replies instead of "may have been applied".
-  if (same_epoch && !log->is_following() && !leader.is_finished()) return false;
+  if (same_epoch && !log->is_following() && !leader.is_finished()) return Step::kRetryLater;
   leader.abandon();
-  return true;
+  return Step::kDone;
 }
 
 }  // namespace segue::node

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 
+#include "common/base/step.h"
 #include "node/catalog/catalog_leadership.h"
 #include "node/catalog/catalog_role.h"
 #include "node/shards/host/memory_data_center.h"
@@ -23,9 +24,9 @@ class ReplicatedRole final : public CatalogRole {
   /// Returns the last known catalog leader, which may be down. Also works without replication.
   std::string leader_id() const;
 
-  Step::Action on_loaded(TimePoint now) override;
-  Step next_step(const CatalogFollower* follower, const std::string& newer_node,
-                 TimePoint now) override;
+  Decision::Action on_loaded(TimePoint now) override;
+  Decision next_step(const CatalogFollower* follower, const std::string& newer_node,
+                     TimePoint now) override;
   /// Never fails. A replica's log may refer to queues that this node's catalog does not have yet.
   /// That is safe, because the shard is not served until the catalog has caught up.
   Status check_stored_queues() const override { return {}; }
@@ -35,7 +36,7 @@ class ReplicatedRole final : public CatalogRole {
   StaleLeaderDetector on_leading(CatalogLeader& leader, TimePoint now) override;
   /// Does nothing. Draining moves kCatalogShard, and the catalog's leadership with it.
   void on_draining(CatalogLeader& /*leader*/, const std::string& /*successor*/) override {}
-  bool step_down(CatalogLeader& leader, bool missed_handover) override;
+  Step step_down(CatalogLeader& leader, bool missed_handover) override;
 
  private:
   /// Returns the index of the last catalog entry that has committed in the shard's log. Returns 0

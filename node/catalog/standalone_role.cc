@@ -13,20 +13,21 @@ std::string StandaloneRole::leader_id() const {
   return catalog_leader_id(copy_.state(), options_.members.catalog_leader);
 }
 
-CatalogRole::Step::Action StandaloneRole::on_loaded(TimePoint /*now*/) {
-  return leader_id() == options_.leader.node_id ? Step::Action::kLead : Step::Action::kFollow;
+CatalogRole::Decision::Action StandaloneRole::on_loaded(TimePoint /*now*/) {
+  return leader_id() == options_.leader.node_id ? Decision::Action::kLead
+                                                : Decision::Action::kFollow;
 }
 
-CatalogRole::Step StandaloneRole::next_step(const CatalogFollower* follower,
-                                            const std::string& newer_node, TimePoint /*now*/) {
+CatalogRole::Decision StandaloneRole::next_step(const CatalogFollower* follower,
+                                                const std::string& newer_node, TimePoint /*now*/) {
   // Half a feed may name a leader of the past, so decide only when the rest has arrived.
   if (follower != nullptr && follower->is_catching_up()) return {};
   const std::string source = newer_node.empty() ? leader_id() : newer_node;
-  if (source != options_.leader.node_id) return {Step::Action::kFollow, source};
+  if (source != options_.leader.node_id) return {Decision::Action::kFollow, source};
   if (follower != nullptr && follower->lags()) return {};
   // This node's WAL lacks the entries of earlier leaders. Unless catalog.db has them all before the
   // first new entry is logged, a crash would leave a gap.
-  if (copy_.is_saved()) return {Step::Action::kLead};
+  if (copy_.is_saved()) return {Decision::Action::kLead};
   copy_.file().skip_batch_delay();
   return {};
 }
@@ -60,12 +61,12 @@ StaleLeaderDetector StandaloneRole::on_leading(CatalogLeader& leader, TimePoint 
   return {options_.leader.node_id, std::move(others), now + options_.follower_timeout, new_catalog};
 }
 
-bool StandaloneRole::step_down(CatalogLeader& leader, bool missed_handover) {
+Step StandaloneRole::step_down(CatalogLeader& leader, bool missed_handover) {
   // Either means that this node was restored from before its own handover. Its next entry would
   // fork the catalog.
   if (missed_handover || superseded_) leader.resign();
   leads_ = !leader.is_finished();
-  return !leads_;
+  return leads_ ? Step::kRetryLater : Step::kDone;
 }
 
 }  // namespace segue::node

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/base/step.h"
 #include "node/catalog/catalog_leadership.h"
 #include "node/catalog/catalog_role.h"
 #include "node/shards/host/memory_data_center.h"
@@ -27,16 +28,16 @@ class StandaloneRole final : public CatalogRole {
   /// Makes a leader resign at the next step_down(), because etcd has named another one.
   void supersede() { superseded_ = true; }
 
-  Step::Action on_loaded(TimePoint now) override;
-  Step next_step(const CatalogFollower* follower, const std::string& newer_node,
-                 TimePoint now) override;
+  Decision::Action on_loaded(TimePoint now) override;
+  Decision next_step(const CatalogFollower* follower, const std::string& newer_node,
+                     TimePoint now) override;
   Status check_stored_queues() const override;
   Result<std::unique_ptr<CommandLog>> open_log() override;
   StaleLeaderDetector on_leading(CatalogLeader& leader, TimePoint now) override;
   void on_draining(CatalogLeader& leader, const std::string& successor) override {
     leader.hand_over(successor);
   }
-  bool step_down(CatalogLeader& leader, bool missed_handover) override;
+  Step step_down(CatalogLeader& leader, bool missed_handover) override;
 
  private:
   std::string leader_id() const;

@@ -94,7 +94,7 @@ bool LastValueIndex::erase(NumberRange sequences) {
   return is_built();
 }
 
-bool LastValueIndex::prune(std::size_t& budget) {
+Step LastValueIndex::prune(std::size_t& budget) {
   for (; !erased_.empty() && budget > 0; --budget) {
     const NumberRange range = erased_.front();
     const auto first = by_sequence_.lower_bound(range.first);
@@ -106,7 +106,7 @@ bool LastValueIndex::prune(std::size_t& budget) {
     values_.erase(first->second);
     by_sequence_.erase(first);
   }
-  return erased_.empty();
+  return erased_.empty() ? Step::kDone : Step::kRetryLater;
 }
 
 LastValueIndex::Matches LastValueIndex::match(std::string_view pattern, std::string_view after,

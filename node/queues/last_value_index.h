@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/base/range_set.h"
+#include "common/base/step.h"
 #include "common/messages/message_keys.h"
 #include "node/base/memory_shares.h"
 #include "node/queues/queue_stats.h"
@@ -51,9 +52,9 @@ class LastValueIndex {
   bool erase(NumberRange sequences);
   /// Returns true if erase() has covered a message that the rebuild has not reached yet.
   bool is_erased(Sequence sequence) const { return erased_.contains(sequence.value); }
-  /// Frees the keys of erased messages. Each uses one unit of `budget`. Returns true when all are
+  /// Frees the keys of erased messages. Each uses one unit of `budget`. Returns kDone when all are
   /// freed. Requires is_built().
-  bool prune(std::size_t& budget);
+  Step prune(std::size_t& budget);
 
   struct Matches {
     std::vector<std::string> keys;  // ascending

@@ -46,7 +46,8 @@ class DropLog {
   static constexpr Duration kInterval = std::chrono::seconds(10);
 
   void write(bool warning, Logger::Fields fields) {
-    warning ? log_.warn("messages_dropped", fields) : log_.audit("messages_dropped", fields);
+    if (warning) return log_.warn("messages_dropped", fields);
+    log_.audit("messages_dropped", fields);
   }
 
   struct Total {

@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "common/base/step.h"
 #include "node/queues/dedupe/producer_dedupe.h"
 #include "node/shards/log/retained_entries.h"
 #include "node/shards/log/shard_commands.h"
@@ -76,8 +77,8 @@ class ShardStateMachine {
   bool serving() const { return role_ == Role::kServing; }
   bool following() const { return role_ == Role::kFollowing; }
   /// Does a part of the counting that start_serving() needs, for the same `handover`. Each range of
-  /// retry backoffs or dead letters uses one unit of `budget`. Returns true if nothing is left.
-  bool prepare_to_serve(const v1::ShardHandover* handover, std::size_t budget);
+  /// retry backoffs or dead letters uses one unit of `budget`. Returns kDone if nothing is left.
+  Step prepare_to_serve(const v1::ShardHandover* handover, std::size_t budget);
   /// Makes the messages ready. `handover` must be valid, or null to start as after a restart. Each
   /// queue then needs a call to define(). New dead letters get numbers of at least
   /// `min_dead_number`.

@@ -136,13 +136,9 @@ std::string data_check_finding_json(const CheckFinding& finding) {
   json.begin_object();
   json.field("kind", finding.kind == CheckFinding::Kind::kProblem ? "problem" : "note");
   json.field("file", finding.file);
-  const auto optional = [&](const char* name, const std::optional<std::uint64_t>& number) {
-    json.key(name);
-    number ? json.value(*number) : json.null();
-  };
-  optional("offset", finding.offset);
+  json.field("offset", finding.offset);
   json.field("queue", finding.queue);
-  optional("sequence", finding.sequence);
+  json.field("sequence", finding.sequence);
   json.field("messages", finding.messages).field("what", finding.what);
   return json.end_object().take();
 }

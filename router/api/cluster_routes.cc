@@ -147,7 +147,11 @@ Reply drain_node(Call& call, bool drains) {
   v1::ClusterChange& wanted = *request.mutable_change_cluster();
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
   if (find_node(status, call["name"]) == nullptr) return no_such_object("node", call["name"]);
-  drains ? wanted.add_drain(call["name"]) : wanted.add_cancel_drain(call["name"]);
+  if (drains) {
+    wanted.add_drain(call["name"]);
+  } else {
+    wanted.add_cancel_drain(call["name"]);
+  }
   return change(call, request);
 }
 

@@ -300,7 +300,11 @@ class Redrive {
     SEGUE_ASSIGN_OR_RETURN(outcomes, session_.publish(messages));
     std::vector<std::uint64_t> confirmed;
     for (std::size_t i = 0; i < batch_.size(); ++i) {
-      outcomes[i] ? confirmed.push_back(batch_[i].tag) : skip(batch_[i].tag, outcomes[i].message());
+      if (outcomes[i]) {
+        confirmed.push_back(batch_[i].tag);
+      } else {
+        skip(batch_[i].tag, outcomes[i].message());
+      }
     }
     batch_.clear();
     batch_bytes_ = 0;

@@ -128,7 +128,11 @@ void CatalogFollower::renew_lease() {
   const Node* leader = tracker_.leader();
   view_.set_lease_end(leader != nullptr ? lease_from(*leader) : lease_without_leader());
   if (leader == nullptr && !tracker_.any_stale() && view_.was_current_at(time_.wall_ms)) {
-    view_.complete() ? vouch() : complete_if_vouched();
+    if (view_.complete()) {
+      vouch();
+    } else {
+      complete_if_vouched();
+    }
   } else if (leader != nullptr) {
     withdraw_vouching();
   }

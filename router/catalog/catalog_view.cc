@@ -155,32 +155,32 @@ std::shared_ptr<const Route> CatalogView::cached_route(std::string_view vhost,
   return known != routes_.end() ? known->second : nullptr;
 }
 
-std::shared_ptr<const Route> CatalogView::route(std::string_view vhost, std::string_view exchange,
-                                                const RoutedMessage& message, RouteWalk& walk,
-                                                RoutingBudget& budget) {
+Step CatalogView::route(std::string_view vhost, std::string_view exchange,
+                        const RoutedMessage& message, RouteWalk& walk, RoutingBudget& budget,
+                        std::shared_ptr<const Route>& found) {
   // The result of a resumed walk may predate a catalog change, so it must not be cached.
   bool cacheable = message.key_count() == 1 && !walk.unfinished() && !message.has_dotted_topic() &&
                    !message.direct;
-  if (auto cached = cacheable ? cached_route(vhost, exchange, message.routing_key) : nullptr) {
-    return cached;
-  }
+  found = cacheable ? cached_route(vhost, exchange, message.routing_key) : nullptr;
+  if (found != nullptr) return Step::kDone;
   const std::shared_ptr<const Route> previous = last_route_;
-  std::shared_ptr<const Route> route;
   if (const auto definition = entry_exchange(vhost, exchange)) {
-    if (!compiled_.match(**definition, message, walk, budget)) return nullptr;
+    if (compiled_.match(**definition, message, walk, budget) == Step::kRetryLater)
+      return Step::kRetryLater;
     cacheable &= walk.by_key_alone();
-    route = route_to(walk.destinations());
+    found = route_to(walk.destinations());
   } else {
     walk.abandon();
     auto refusal = std::make_shared<Route>();
     refusal->status = definition.status();
-    route = std::move(refusal);
+    found = std::move(refusal);
   }
-  if (!cacheable || route_key_.empty()) return route;
+  if (!cacheable || route_key_.empty()) return Step::kDone;
   if (routes_.size() >= kMaxRoutes || cached_targets_ > kMaxCachedTargets) routes_.clear();
   if (routes_.empty()) cached_targets_ = 0;
-  if (route != previous) cached_targets_ += route->targets.size();
-  return routes_[route_key_] = std::move(route);
+  if (found != previous) cached_targets_ += found->targets.size();
+  routes_[route_key_] = found;
+  return Step::kDone;
 }
 
 Result<const v1::ExchangeDefinition*> CatalogView::entry_exchange(std::string_view vhost,

@@ -14,6 +14,7 @@
 #include "common/base/ids.h"
 #include "common/base/loop_time.h"
 #include "common/base/status.h"
+#include "common/base/step.h"
 #include "common/catalog/catalog_state.h"
 #include "common/routing/compiled_exchanges.h"
 #include "router/base/ids.h"
@@ -102,13 +103,12 @@ class CatalogView final : private CatalogState::Listener {
   /// Replaces the entire catalog with `snapshot`.
   void replace(CatalogState snapshot);
 
-  /// Returns the message's route, or null if the budget ran out. Then call it again later with the
-  /// same message and walk.
-  std::shared_ptr<const Route> route(std::string_view vhost, std::string_view exchange,
-                                     const RoutedMessage& message, RouteWalk& walk,
-                                     RoutingBudget& budget);
+  /// Sets `found` to the message's route, or returns kRetryLater if the budget ran out. Then call
+  /// it again later with the same message and walk.
+  Step route(std::string_view vhost, std::string_view exchange, const RoutedMessage& message,
+             RouteWalk& walk, RoutingBudget& budget, std::shared_ptr<const Route>& found);
   /// Like CompiledExchanges::match(), which route() uses.
-  bool match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message, RouteWalk& walk,
+  Step match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message, RouteWalk& walk,
              RoutingBudget& budget) {
     return compiled_.match(exchange, message, walk, budget);
   }

@@ -350,9 +350,11 @@ void DeliveryPath::qos(const RequestContext& context, Session& session, const v1
     context.reply(std::move(reply));
   };
   for (const Subscription& subscription : consumer->subscriptions) {
-    subscription.state == Subscription::State::kSubscribed
-        ? flow_.after_deliveries(subscription, done)
-        : done({});
+    if (subscription.state == Subscription::State::kSubscribed) {
+      flow_.after_deliveries(subscription, done);
+    } else {
+      done({});
+    }
   }
 }
 

@@ -43,23 +43,23 @@ class RouteExplainer::Explanation {
     walk_.record_hops(kMaxRouteSteps);
   }
 
-  /// Returns false if the budget ran out. Otherwise sends the reply.
-  bool advance(const Principal& user) {
+  /// Returns kRetryLater if the budget ran out. Otherwise sends the reply.
+  Step advance(const Principal& user) {
     const Visibility visible(state_, user, context.vhost());
     for (; next_ < route_.steps_size(); ++next_) {
-      if (budget_.exhausted()) return false;
+      if (budget_.exhausted()) return Step::kRetryLater;
       const v1::RouteStep::Via via = route_.steps(next_).via();
       const bool is_entry =
           via == v1::RouteStep::VIA_PUBLISH || via == v1::RouteStep::VIA_DEAD_LETTER;
-      if (is_entry && !follow_exchange()) return false;
+      if (is_entry && follow_exchange() == Step::kRetryLater) return Step::kRetryLater;
       const std::int64_t before = state_.users().work();
-      if (!complete_step(visible)) return false;
+      if (complete_step(visible) == Step::kRetryLater) return Step::kRetryLater;
       budget_.spend(static_cast<std::uint64_t>(state_.users().work() - before));
     }
     v1::Reply reply;
     *reply.mutable_explain_route_ok() = std::move(route_);
     context.reply(std::move(reply));
-    return true;
+    return Step::kDone;
   }
 
   const RequestContext context;
@@ -91,21 +91,22 @@ class RouteExplainer::Explanation {
     return add(from, via, exchange == nullptr ? "" : exchange->type(), name, key);
   }
 
-  /// Adds the steps of the message that enters the current exchange. Returns false if the budget
-  /// ran out.
-  bool follow_exchange() {
+  /// Adds the steps of the message that enters the current exchange. Returns kRetryLater if the
+  /// budget ran out.
+  Step follow_exchange() {
     const std::string name = route_.steps(next_).name();
     const std::string key = keys_[static_cast<std::size_t>(next_)];
     const v1::ExchangeDefinition* const entry = state_.find_exchange(context.vhost(), name);
     if (entry == nullptr) {
       walk_.abandon();  // the exchange may have been deleted during a pause
-      return true;
+      return Step::kDone;
     }
     if (entered_.contains({name, key})) {
       repeated_.insert(next_);
-      return true;
+      return Step::kDone;
     }
-    if (!catalog_.match(*entry, message_with(key), walk_, budget_)) return false;
+    if (catalog_.match(*entry, message_with(key), walk_, budget_) == Step::kRetryLater)
+      return Step::kRetryLater;
     entered_.emplace(name, key);
     if (next_ == 0) route_.set_queues(walk_.destinations().size());
     std::vector<RouteWalk::Hop> hops = walk_.hops();
@@ -129,11 +130,11 @@ class RouteExplainer::Explanation {
       }
       if (!hop.is_alternate) matched_.insert(from);
     }
-    return true;
+    return Step::kDone;
   }
 
-  /// Adds the current step's key and note, or hides it. Returns false if the budget ran out.
-  bool complete_step(const Visibility& visible) {
+  /// Adds the current step's key and note, or hides it. Returns kRetryLater if the budget ran out.
+  Step complete_step(const Visibility& visible) {
     v1::RouteStep& step = *route_.mutable_steps(next_);
     const std::string key = keys_[static_cast<std::size_t>(next_)];
     const bool is_queue = step.type() == "queue";
@@ -141,9 +142,10 @@ class RouteExplainer::Explanation {
                  : !step.name().empty() && !visible.exchange(step.name())) {
       step.set_hidden(true);
       step.clear_name();
-      return true;
+      return Step::kDone;
     }
-    if (is_queue && !follow_dead_letters(step.name(), key)) return false;
+    if (is_queue && follow_dead_letters(step.name(), key) == Step::kRetryLater)
+      return Step::kRetryLater;
     const v1::RouteStep& from = route_.steps(static_cast<int>(step.from()));
     if (step.via() == v1::RouteStep::VIA_BINDING && !from.hidden())
       set_binding_key(from.name(), key, step);
@@ -160,29 +162,29 @@ class RouteExplainer::Explanation {
     } else if (!is_queue && !matched_.contains(next_) && !route_.truncated()) {
       step.set_note(why_unmatched(step.name(), key, visible));
     }
-    return true;
+    return Step::kDone;
   }
 
-  bool follow_dead_letters(const std::string& name, const std::string& key) {
+  Step follow_dead_letters(const std::string& name, const std::string& key) {
     const v1::QueueDefinition* const queue = state_.find_queue(context.vhost(), name);
     if (queue == nullptr) {
       matches_ = {};
-      return true;
+      return Step::kDone;
     }
     const Policies& policies = state_.policies();
-    const bool has_matched =
-        policies.match(policy_target(*queue), context.vhost(), name, matches_, [] { return true; });
+    const Step matched = policies.match_some(policy_target(*queue), context.vhost(), name, matches_,
+                                             [] { return true; });
     // One call takes a few milliseconds at most.
     const std::uint64_t work = policies.size(context.vhost()).steps * name.size() +
                                static_cast<std::uint64_t>(matches_.work.total);
     budget_.spend(kSearchedBindingWork + std::min<std::uint64_t>(work, 500'000));
-    if (!has_matched) return false;
+    if (matched == Step::kRetryLater) return matched;
     const v1::QueueDefinition effective = with_policies(*queue, std::exchange(matches_, {}));
-    if (value_of(effective, kDeadLetterExchange) == nullptr) return true;
+    if (value_of(effective, kDeadLetterExchange) == nullptr) return Step::kDone;
     const bool has_own_key = value_of(effective, kDeadLetterRoutingKey) != nullptr;
     add_exchange(next_, v1::RouteStep::VIA_DEAD_LETTER, text_of(effective, kDeadLetterExchange),
                  has_own_key ? text_of(effective, kDeadLetterRoutingKey) : key);
-    return true;
+    return Step::kDone;
   }
 
   /// Calls `visit` for the first of the bindings until it returns true.
@@ -279,7 +281,7 @@ void RouteExplainer::run() {
     std::unique_ptr<Explanation> next = std::move(pending_.front());
     pending_.pop_front();
     const Session* const session = sessions_.find(next->context.session());
-    if (session != nullptr && !next->advance(session->principal()))
+    if (session != nullptr && next->advance(session->principal()) == Step::kRetryLater)
       pending_.push_back(std::move(next));
   }
 }

@@ -428,7 +428,11 @@ void InflightPublishes::on_route_opened(const ShardRoute& route) {
     backlog.paused = false;
     backlog.backoff = kMinBackoff;
     backlog.resumes = true;
-    available(backlog) ? resume(backlog) : became_unavailable(backlog);
+    if (available(backlog)) {
+      resume(backlog);
+    } else {
+      became_unavailable(backlog);
+    }
   }
 }
 

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/base/loop_time.h"
+#include "common/base/step.h"
 #include "common/config/config.h"
 #include "common/messages/message_batch.h"
 #include "common/metrics/histogram.h"
@@ -176,17 +177,18 @@ class PublishPath final : private InflightPublishes::Listener {
   /// Routes the batch now, or else in its turn.
   void route_batch(Session& session, Received received, bool released);
   void defer(Incoming incoming);
-  /// Routes and submits the batch until the budget runs out. Returns true if it has reached kDone.
-  bool advance(Incoming& incoming);
+  /// Routes and submits the batch until the budget runs out.
+  Step advance(Incoming& incoming);
   /// These three functions do the work of one phase each, and return the batch's next phase.
   Phase begin_batch(Incoming& incoming);
   Phase find_routes(Incoming& incoming);
   Phase submit_chunks(Incoming& incoming);
-  /// Returns false if the budget ran out or the session was closed.
-  bool read_headers(Incoming& incoming);
-  /// Routes parsed_header_, unless header.route is already set. Returns false if the budget ran
-  /// out.
-  bool route_header(Incoming& incoming, Header& header);
+  /// Returns kRetryLater if the budget ran out. Also stops early, with the same result, after
+  /// closing the session.
+  Step read_headers(Incoming& incoming);
+  /// Routes parsed_header_, unless header.route is already set. Returns kRetryLater if the budget
+  /// ran out.
+  Step route_header(Incoming& incoming, Header& header);
   /// Turns x-delay into a delay for the queues behind a delayed exchange. Returns true if
   /// parsed_header_ changed.
   bool apply_delay(Incoming& incoming, Header& header);

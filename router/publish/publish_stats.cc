@@ -59,8 +59,11 @@ void PublishStats::count_exchange(const Session& session, const std::string& exc
     totals = shared.get();
   }
   totals->published.add(messages, time_.now);
-  queues > 0 ? totals->routed.add(messages * queues, time_.now)
-             : totals->unroutable.add(messages, time_.now);
+  if (queues > 0) {
+    totals->routed.add(messages * queues, time_.now);
+  } else {
+    totals->unroutable.add(messages, time_.now);
+  }
 }
 
 void PublishStats::end_session(const Session& session) {

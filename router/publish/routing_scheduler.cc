@@ -35,7 +35,7 @@ void RoutingScheduler::run() {
   while (!turns_.empty() && !budget_.exhausted()) {
     std::list<Session*>& sessions = turns_.front()->second;
     while (!sessions.empty() && !budget_.exhausted()) {
-      if (!serve(*sessions.front())) sessions.push_back(sessions.front());
+      if (serve(*sessions.front()) == Step::kRetryLater) sessions.push_back(sessions.front());
       sessions.pop_front();
     }
     if (sessions.empty()) {
@@ -47,17 +47,17 @@ void RoutingScheduler::run() {
   }
 }
 
-bool RoutingScheduler::serve(Session& session) {
+Step RoutingScheduler::serve(Session& session) {
   std::list<Waiting>& tasks = tasks_.at(session.id());
   int overdrawn = 0;
   for (; !tasks.empty() && !session.ended(); tasks.pop_front()) {
-    if (budget_.exhausted() && ++overdrawn > kMaxOverdrawnTasks) return false;
-    if (!tasks.front().task()) return false;
+    if (budget_.exhausted() && ++overdrawn > kMaxOverdrawnTasks) return Step::kRetryLater;
+    if (tasks.front().task() == Step::kRetryLater) return Step::kRetryLater;
     budget_.spend(kTaskWork);
     session.ledger()->waiting_bytes -= tasks.front().bytes;
   }
   tasks_.erase(session.id());
-  return true;
+  return Step::kDone;
 }
 
 }  // namespace segue::router

@@ -6,6 +6,7 @@
 #include <map>
 #include <string>
 
+#include "common/base/step.h"
 #include "common/routing/routing_budget.h"
 #include "router/session/session.h"
 
@@ -16,8 +17,8 @@ namespace segue::router {
 /// each, so a tenant gains nothing by opening more connections. Not thread-safe.
 class RoutingScheduler {
  public:
-  /// Returns true if it has finished. It may return false only if the budget is exhausted.
-  using Task = std::function<bool()>;
+  /// May return kRetryLater only if the budget is exhausted.
+  using Task = std::function<Step()>;
 
   RoutingBudget& budget() { return budget_; }
   /// Returns true if new work need not wait.
@@ -39,8 +40,8 @@ class RoutingScheduler {
   };
   using Vhosts = std::map<std::string, std::list<Session*>>;
 
-  /// Runs the session's tasks until the budget runs out. Returns true if none is left.
-  bool serve(Session& session);
+  /// Runs the session's tasks until the budget runs out. Returns kDone if none is left.
+  Step serve(Session& session);
 
   RoutingBudget budget_;
   std::map<SessionId, std::list<Waiting>> tasks_;

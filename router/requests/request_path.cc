@@ -121,9 +121,9 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
     case v1::Request::kListSegments:
       return handlers_.queues.segments(context, request.list_segments());
     case v1::Request::kCollectGarbage:
-      return request.collect_garbage().queue().empty()
-                 ? handlers_.cluster.collect_garbage(context, request.collect_garbage())
-                 : handlers_.queues.collect_garbage(context, request.collect_garbage());
+      if (request.collect_garbage().queue().empty())
+        return handlers_.cluster.collect_garbage(context, request.collect_garbage());
+      return handlers_.queues.collect_garbage(context, request.collect_garbage());
     case v1::Request::kNodeBackup:
       return handlers_.cluster.node_backup(context, request.node_backup());
     case v1::Request::kBrowse:
@@ -153,9 +153,9 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
     case v1::Request::kListExchangeRates:
       return handlers_.sessions.list_exchange_rates(context, request);
     case v1::Request::kClusterStatus:
-      return request.cluster_status().all_routers()
-                 ? handlers_.sessions.cluster_status(context, request)
-                 : handlers_.cluster.cluster_status(context);
+      if (request.cluster_status().all_routers())
+        return handlers_.sessions.cluster_status(context, request);
+      return handlers_.cluster.cluster_status(context);
     case v1::Request::kReadHistory:
       return handlers_.history.read(context, request.read_history());
     case v1::Request::kExplainRoute:

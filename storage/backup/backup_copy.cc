@@ -22,7 +22,7 @@ constexpr std::uint64_t kBytesPerFile = 4096;
 
 }  // namespace
 
-Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
+Result<Step> BackupWalk::next(std::vector<std::string>& paths) {
   if (!begun_) {
     begun_ = true;
     for (const char* const name : {"log_ends", "quarantine"}) {
@@ -32,7 +32,7 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
     for (const std::string& name : shards) {
       if (parse_integer<std::uint16_t>(name)) shards_.push_back("shards/" + name);
     }
-    return true;
+    return Step::kRetryLater;
   }
   if (!queues_.empty()) {
     const std::string queue = std::move(queues_.back());
@@ -43,19 +43,19 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
         paths.push_back(fmt::format("{}/{}", queue, name));
       }
     }
-    return true;
+    return Step::kRetryLater;
   }
-  if (shards_.empty()) return false;
+  if (shards_.empty()) return Step::kDone;
   const std::string shard = std::move(shards_.back());
   shards_.pop_back();
   if (files_.exists(root_ + "/" + shard + "/copy")) paths.push_back(shard + "/copy");
-  if (has_tombstone(files_, root_ + "/" + shard)) return true;
+  if (has_tombstone(files_, root_ + "/" + shard)) return Step::kRetryLater;
   if (files_.exists(root_ + "/" + shard + "/checkpoint")) paths.push_back(shard + "/checkpoint");
   SEGUE_ASSIGN_OR_RETURN(queues, list_if_exists(files_, root_ + "/" + shard + "/queues"));
   for (const std::string& name : queues) {
     if (queue_of_directory_name(name)) queues_.push_back(fmt::format("{}/queues/{}", shard, name));
   }
-  return true;
+  return Step::kRetryLater;
 }
 
 Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
@@ -155,7 +155,7 @@ Result<std::string> BackupTarget::claim(const std::string& path) {
   return full_path;
 }
 
-Result<bool> BackupTarget::copy_chunk(FileSystem& reader, const BackupSource& source) {
+Result<Step> BackupTarget::copy_chunk(FileSystem& reader, const BackupSource& source) {
   if (!copy_) {
     SEGUE_ASSIGN_OR_RETURN(full_path, claim(source.path));
     SEGUE_ASSIGN_OR_RETURN(from, reader.open(source.from, OpenMode::kRead));
@@ -165,14 +165,14 @@ Result<bool> BackupTarget::copy_chunk(FileSystem& reader, const BackupSource& so
     copy_->from = std::move(from);
     copy_->to = std::move(to);
   }
-  SEGUE_ASSIGN_OR_RETURN(ended, copy_->step(source));
-  if (!ended) return false;
+  SEGUE_ASSIGN_OR_RETURN(step, copy_->step(source));
+  if (step == Step::kRetryLater) return step;
   add({source.path, copy_->offset, copy_->checksum.digest()});
   copy_.reset();
-  return true;
+  return Step::kDone;
 }
 
-Result<bool> BackupTarget::Copy::step(const BackupSource& source) {
+Result<Step> BackupTarget::Copy::step(const BackupSource& source) {
   const std::size_t wanted = std::min<std::uint64_t>(kBackupChunkBytes, source.max_bytes - offset);
   if (buffer.size() < wanted) {
     // Avoid allocating a full chunk for a small file.
@@ -195,7 +195,7 @@ Result<bool> BackupTarget::Copy::step(const BackupSource& source) {
     SEGUE_RETURN_IF_ERROR(to->sync());
     synced = offset;
   }
-  return ended;
+  return ended ? Step::kDone : Step::kRetryLater;
 }
 
 Status BackupTarget::Copy::pad(std::uint64_t size) {

@@ -9,6 +9,7 @@
 
 #include "common/base/checksum.h"
 #include "common/base/status.h"
+#include "common/base/step.h"
 #include "storage/backup/backup_manifest.h"
 #include "storage/io/file_system.h"
 
@@ -37,10 +38,10 @@ class BackupTarget {
   /// Returns the full path for the relative `path`, and creates its parent directory. discard()
   /// will remove the file.
   Result<std::string> claim(const std::string& path);
-  /// Copies the next chunk of `source`, which is read through `reader`. Returns true after the last
-  /// chunk, and must be called with the same source until then. Syncs large files periodically to
-  /// limit dirty pages.
-  Result<bool> copy_chunk(FileSystem& reader, const BackupSource& source);
+  /// Copies the next chunk of `source`, which is read through `reader`. Returns kDone after the
+  /// last chunk, and must be called with the same source until then. Syncs large files periodically
+  /// to limit dirty pages.
+  Result<Step> copy_chunk(FileSystem& reader, const BackupSource& source);
   /// Adds a claimed file that the caller has written to copied().
   Status add_written(const std::string& path);
   /// Syncs all files, and then writes `manifest` with the list of copied files.
@@ -63,7 +64,7 @@ class BackupTarget {
     StreamingChecksum checksum;
     std::string buffer;
 
-    Result<bool> step(const BackupSource& source);
+    Result<Step> step(const BackupSource& source);
     Status pad(std::uint64_t size);
   };
 
@@ -86,8 +87,8 @@ class BackupWalk {
  public:
   BackupWalk(FileSystem& files, std::string root) : files_(files), root_(std::move(root)) {}
 
-  /// Appends the files of the next directory, relative to the root. Returns false when done.
-  Result<bool> next(std::vector<std::string>& paths);
+  /// Appends the files of the next directory, relative to the root. Returns kDone if none is left.
+  Result<Step> next(std::vector<std::string>& paths);
 
  private:
   FileSystem& files_;

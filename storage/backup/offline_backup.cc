@@ -29,9 +29,9 @@ Result<std::vector<std::string>> files_of(FileSystem& files, const std::string& 
     if (files.exists(directory + "/" + name)) paths.emplace_back(name);
   }
   BackupWalk walk(files, directory);
-  for (Result<bool> more = true; *more;) {
-    more = walk.next(paths);
-    if (!more.is_ok()) return more.status();
+  while (true) {
+    SEGUE_ASSIGN_OR_RETURN(step, walk.next(paths));
+    if (step == Step::kDone) break;
   }
   paths.emplace_back("identity");
   return paths;
@@ -43,11 +43,11 @@ Status copy_with_progress(FileSystem& files, const std::string& directory, const
                           std::uint64_t total_bytes) {
   const std::string source = directory + "/" + path;
   while (true) {
-    SEGUE_ASSIGN_OR_RETURN(ended, target.copy_chunk(files, {source, path}));
+    SEGUE_ASSIGN_OR_RETURN(step, target.copy_chunk(files, {source, path}));
     if (progress && !progress(target.copied_bytes(), total_bytes)) {
       return Status(Code::kConnectionForced, "the copy was interrupted");
     }
-    if (ended) return {};
+    if (step == Step::kDone) return {};
   }
 }
 

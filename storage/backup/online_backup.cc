@@ -111,16 +111,17 @@ void OnlineBackup::enter(Phase phase) {
   post_next();
 }
 
-/// Posts a background job that repeats `step` until the backup's current phase is finished or the
-/// job has copied about `max_cost` bytes.
-void OnlineBackup::post(Step step, bool idle, std::uint64_t max_cost) {
+/// Posts a background job that repeats `advance` until the backup's current phase is finished or
+/// the job has copied about `max_cost` bytes.
+void OnlineBackup::post(PhaseWork advance, bool idle, std::uint64_t max_cost) {
   busy_ = true;
   BackgroundJob job;
-  job.step = [this, work = work_, step, max_cost] {
-    const Result<bool> done = (this->*step)(*work);
-    work->status = done.status();
-    work->finished = done.is_ok() && *done;
-    return !done.is_ok() || *done || work->job_cost >= max_cost;
+  job.step = [this, work = work_, advance, max_cost] {
+    const Result<Step> step = (this->*advance)(*work);
+    work->status = step.status();
+    work->finished = step.is_ok() && *step == Step::kDone;
+    if (!step.is_ok() || work->job_cost >= max_cost) return Step::kDone;
+    return *step;
   };
   job.done = [this] { on_job_done(); };
   if (idle) {
@@ -217,12 +218,12 @@ void OnlineBackup::take_log_extent() {
 
 // ---- on the background thread
 
-Result<bool> OnlineBackup::link_some(Work& work) const {
+Result<Step> OnlineBackup::link_some(Work& work) const {
   if (!work.target_prepared) SEGUE_RETURN_IF_ERROR(prepare(work));
   std::vector<std::string> paths;
-  SEGUE_ASSIGN_OR_RETURN(more, work.walk->next(paths));
+  SEGUE_ASSIGN_OR_RETURN(step, work.walk->next(paths));
   SEGUE_RETURN_IF_ERROR(link_files(work, paths));
-  if (more) return false;
+  if (step == Step::kRetryLater) return step;
   std::uint64_t needed = work.total_bytes + work.log_bytes + kSlack;
   if (const auto catalog = size_of(parts_.files, parts_.root + "/catalog.db"); catalog.is_ok()) {
     needed += *catalog;
@@ -230,7 +231,7 @@ Result<bool> OnlineBackup::link_some(Work& work) const {
   SEGUE_RETURN_IF_ERROR(check_free_space(parts_.files, work.options.target, needed,
                                          work.held.size() + work.throttled.size(),
                                          work.options.keep_free));
-  return true;
+  return Step::kDone;
 }
 
 Status OnlineBackup::prepare(Work& work) const {
@@ -266,48 +267,48 @@ Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& path
 /// Copies catalog.db into the backup. Must run before take_log_extent(), so that the copied catalog
 /// is never newer than the copied WAL. Makes no temporary copy on the node's disk, which may be
 /// full.
-Result<bool> OnlineBackup::copy_catalog_file(Work& work) const {
+Result<Step> OnlineBackup::copy_catalog_file(Work& work) const {
   const std::string from = parts_.root + "/catalog.db";
-  if (!parts_.files.exists(from)) return true;
+  if (!parts_.files.exists(from)) return Step::kDone;
   SEGUE_ASSIGN_OR_RETURN(to, work.target->claim("catalog.db"));
   SEGUE_RETURN_IF_ERROR(copy_catalog(from, to));
   SEGUE_RETURN_IF_ERROR(work.target->add_written("catalog.db"));
   work.total_bytes += work.target->copied().back().bytes;
-  return true;
+  return Step::kDone;
 }
 
-Result<bool> OnlineBackup::copy_some(Work& work, const std::vector<BackupSource>& items) const {
+Result<Step> OnlineBackup::copy_some(Work& work, const std::vector<BackupSource>& items) const {
   std::uint64_t copied = 0;
   while (copied < kBackupStepBytes && work.next < items.size()) {
     const BackupSource& item = items[work.next];
     const bool messages = item.path.ends_with(".data") || item.path.ends_with(".index");
     const std::uint64_t before = work.target->copied_bytes();
     SEGUE_ASSIGN_OR_RETURN(
-        ended, work.target->copy_chunk(messages ? parts_.messages : parts_.files, item));
+        step, work.target->copy_chunk(messages ? parts_.messages : parts_.files, item));
     copied += work.target->copied_bytes() - before + kFileCost;
-    if (!ended) continue;
+    if (step == Step::kRetryLater) continue;
     if (item.from.starts_with(links())) SEGUE_RETURN_IF_ERROR(parts_.files.remove(item.from));
     ++work.next;
   }
   work.job_cost += copied;
-  return work.next == items.size();
+  return work.next == items.size() ? Step::kDone : Step::kRetryLater;
 }
 
 /// Completes the backup by writing the `identity` file and the manifest. These two files come last,
 /// so that a partial backup cannot be used.
-Result<bool> OnlineBackup::finish(Work& work) const {
+Result<Step> OnlineBackup::finish(Work& work) const {
   SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, links()));
   SEGUE_ASSIGN_OR_RETURN(
-      ended, work.target->copy_chunk(parts_.files, {parts_.root + "/identity", "identity"}));
-  if (ended) SEGUE_RETURN_IF_ERROR(work.target->finish(work.manifest));
-  return ended;
+      step, work.target->copy_chunk(parts_.files, {parts_.root + "/identity", "identity"}));
+  if (step == Step::kDone) SEGUE_RETURN_IF_ERROR(work.target->finish(work.manifest));
+  return step;
 }
 
-Result<bool> OnlineBackup::clean_up(Work& work) const {
+Result<Step> OnlineBackup::clean_up(Work& work) const {
   const Status discarded = work.target->discard();
   SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, links()));
   SEGUE_RETURN_IF_ERROR(discarded);
-  return true;
+  return Step::kDone;
 }
 
 }  // namespace segue::storage

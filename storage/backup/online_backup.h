@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/base/clock.h"
+#include "common/base/step.h"
 #include "common/process/logging.h"
 #include "storage/api/disk_maintenance.h"
 #include "storage/backup/backup_copy.h"
@@ -74,8 +75,9 @@ class OnlineBackup {
     bool finished = false;  // the current phase is complete
   };
 
-  using Step = Result<bool> (OnlineBackup::*)(Work&) const;
-  void post(Step step, bool idle, std::uint64_t max_cost);
+  /// Does a part of a phase. Returns kDone when the phase is complete.
+  using PhaseWork = Result<Step> (OnlineBackup::*)(Work&) const;
+  void post(PhaseWork advance, bool idle, std::uint64_t max_cost);
   void post_next();
   void on_job_done();
   void enter(Phase phase);
@@ -83,15 +85,15 @@ class OnlineBackup {
   void end_hold();
   void take_log_extent();
 
-  Result<bool> link_some(Work& work) const;
+  Result<Step> link_some(Work& work) const;
   Status prepare(Work& work) const;
   Status link_files(Work& work, const std::vector<std::string>& paths) const;
-  Result<bool> copy_catalog_file(Work& work) const;
-  Result<bool> copy_held(Work& work) const { return copy_some(work, work.held); }
-  Result<bool> copy_throttled(Work& work) const { return copy_some(work, work.throttled); }
-  Result<bool> copy_some(Work& work, const std::vector<BackupSource>& items) const;
-  Result<bool> finish(Work& work) const;
-  Result<bool> clean_up(Work& work) const;
+  Result<Step> copy_catalog_file(Work& work) const;
+  Result<Step> copy_held(Work& work) const { return copy_some(work, work.held); }
+  Result<Step> copy_throttled(Work& work) const { return copy_some(work, work.throttled); }
+  Result<Step> copy_some(Work& work, const std::vector<BackupSource>& items) const;
+  Result<Step> finish(Work& work) const;
+  Result<Step> clean_up(Work& work) const;
   std::string links() const { return parts_.root + "/" + kBackupLinksName; }
 
   const Parts parts_;

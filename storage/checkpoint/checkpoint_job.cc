@@ -27,14 +27,14 @@ CheckpointJob::CheckpointJob(SegmentContext& context, SegmentWorker& worker, Sha
       std::count_if(snapshot_.queues.begin(), snapshot_.queues.end(), changed) >= kManyQueues;
 }
 
-bool CheckpointJob::step() {
+Step CheckpointJob::step() {
   while (next_ < snapshot_.queues.size() && !snapshot_.queues[next_].changed) ++next_;
   if (next_ == snapshot_.queues.size()) {
     status_ = write_file();
-    return true;
+    return Step::kDone;
   }
   status_ = save_queue(snapshot_.queues[next_++]);
-  return !status_.is_ok();
+  return status_.is_ok() ? Step::kRetryLater : Step::kDone;
 }
 
 Status CheckpointJob::save_queue(const QueueSnapshot& queue) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "common/base/step.h"
 #include "storage/checkpoint/checkpoint_file.h"
 #include "storage/segment/segment_context.h"
 #include "storage/segment/segment_snapshot.h"
@@ -22,8 +23,8 @@ class CheckpointJob {
   CheckpointJob(SegmentContext& context, SegmentWorker& worker, ShardSnapshot snapshot,
                 LogIndex applied, std::string state);
 
-  /// Runs the next step. Returns true when the job has finished or failed.
-  bool step();
+  /// Runs the next step. Returns kDone when the job has finished or failed.
+  Step step();
   /// Returns the result. On NO_SPACE or IO_ERROR the previous checkpoint remains. The job also
   /// fails if the snapshot includes messages that SegmentStore::store() failed to write.
   const Status& status() const { return status_; }

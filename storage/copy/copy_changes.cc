@@ -231,7 +231,7 @@ void CopyChanges::delete_files(ShardId shard, bool recycles) {
   // Wait for compaction and scrubbing, which run as idle jobs. They must not touch the files of a
   // later copy, which may have the same names.
   context_.executor.post_idle(
-      {[] { return true; }, [this, clear] { context_.executor.post(clear); }});
+      {[] { return Step::kDone; }, [this, clear] { context_.executor.post(clear); }});
 }
 
 }  // namespace segue::storage

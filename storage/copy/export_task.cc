@@ -51,11 +51,11 @@ void ExportTask::on_checkpoint(const std::shared_ptr<CheckpointJob>& job, LogInd
   held_.hold_for_export(shard_, applied, max_held_wal_bytes_);
   auto plan = [this, job, applied, begun = false]() mutable {
     planned_ = job->status();
-    if (!planned_) return true;
+    if (!planned_) return Step::kDone;
     if (!std::exchange(begun, true)) reader_.begin_round(job->snapshot(), applied);
-    const Result<bool> pinned = reader_.pin_next();
+    const Result<Step> pinned = reader_.pin_next();
     planned_ = pinned.status();
-    return !pinned || *pinned;
+    return pinned ? *pinned : Step::kDone;
   };
   context_.executor.post({std::move(plan), [self = shared_from_this()] { self->read_chunk(); }});
 }

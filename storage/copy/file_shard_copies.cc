@@ -58,10 +58,11 @@ using StagedListing = std::optional<std::vector<StagedFile>>;
 void continue_listing(BackgroundExecutor& executor, const std::shared_ptr<StagedFiles>& staged,
                       const std::weak_ptr<StagedListing>& wanted) {
   executor.post(job_of([staged] { return staged->step(); },
-                       [&executor, staged, wanted](bool finished) {
+                       [&executor, staged, wanted](Step step) {
                          const std::shared_ptr<StagedListing> result = wanted.lock();
                          if (result == nullptr) return;
-                         if (!finished) return continue_listing(executor, staged, wanted);
+                         if (step == Step::kRetryLater)
+                           return continue_listing(executor, staged, wanted);
                          *result = staged->take();
                        }));
 }

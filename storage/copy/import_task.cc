@@ -29,16 +29,16 @@ void ImportTask::write(SharedBytes chunk, std::function<void(Status)> done) {
 // Each step is a job of its own, so that the writes of other shards can run in between.
 void ImportTask::verify(std::function<void(Status)> done) {
   context_.executor.post(job_of(
-      [this]() -> Result<bool> {
+      [this]() -> Result<Step> {
         const auto applied = writer_.applied();
         return applied ? loader_.step(*applied) : applied.status();
       },
-      [self = shared_from_this(), report = std::move(done)](const Result<bool>& finished) {
+      [self = shared_from_this(), report = std::move(done)](const Result<Step>& step) {
         if (self->closed_) return;
-        if (finished && !*finished) return self->verify(report);
-        self->verified_ = finished.is_ok();
+        if (step && *step == Step::kRetryLater) return self->verify(report);
+        self->verified_ = step.is_ok();
         self->failed_ |= !self->verified_;
-        report(finished.status());
+        report(step.status());
       }));
 }
 

@@ -16,13 +16,13 @@ SnapshotLoader::SnapshotLoader(SegmentContext& context, SegmentStore& store, Sha
       shard_(shard),
       directory_(staging_directory(context.root, shard)) {}
 
-Result<bool> SnapshotLoader::step(LogIndex applied) {
+Result<Step> SnapshotLoader::step(LogIndex applied) {
   if (staged_ == nullptr) SEGUE_RETURN_IF_ERROR(begin(applied));
-  if (queue_ == staged_->queues.size()) return true;
+  if (queue_ == staged_->queues.size()) return Step::kDone;
   const auto& segments = staged_->checkpoint.queues[queue_].segments;
   const bool newest = segment_ + 1 == segments.size();
   SEGUE_RETURN_IF_ERROR(load_segment(segments[segment_++], newest));
-  if (!newest) return false;
+  if (!newest) return Step::kRetryLater;
   segment_ = 0;
   std::set<std::string> listed;
   for (const CheckpointSegment& segment : segments) {
@@ -30,7 +30,7 @@ Result<bool> SnapshotLoader::step(LogIndex applied) {
       listed.insert(segment_file_name(segment.name(), extension));
   }
   SEGUE_RETURN_IF_ERROR(keep_only(staged_->queues[queue_++].files->directory, listed));
-  return false;
+  return Step::kRetryLater;
 }
 
 Status SnapshotLoader::begin(LogIndex applied) {

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/step.h"
 #include "storage/checkpoint/checkpoint_file.h"
 #include "storage/recovery/recovery_segments.h"
 #include "storage/store/segment_store.h"
@@ -28,8 +29,8 @@ class SnapshotLoader {
  public:
   SnapshotLoader(SegmentContext& context, SegmentStore& store, ShardId shard);
 
-  /// Handles about one segment of the snapshot that covers `applied`. Returns true when finished.
-  Result<bool> step(LogIndex applied);
+  /// Handles about one segment of the snapshot that covers `applied`. Returns kDone when finished.
+  Result<Step> step(LogIndex applied);
   const std::shared_ptr<StagedShard>& result() const { return staged_; }
 
  private:

@@ -76,8 +76,8 @@ Status SnapshotReader::prepare_links() {
   return files_.make_directories(links_);
 }
 
-Result<bool> SnapshotReader::pin_next() {
-  if (!progress_.final_round) return true;
+Result<Step> SnapshotReader::pin_next() {
+  if (!progress_.final_round) return Step::kDone;
   if (pinned_ == 0) SEGUE_RETURN_IF_ERROR(prepare_links());
   std::string& source = transfers_[pinned_].source;
   const std::string link = fmt::format("{}/{}", links_, pinned_);
@@ -87,7 +87,7 @@ Result<bool> SnapshotReader::pin_next() {
   }
   SEGUE_RETURN_IF_ERROR(linked);
   source = link;
-  return ++pinned_ == transfers_.size();
+  return ++pinned_ == transfers_.size() ? Step::kDone : Step::kRetryLater;
 }
 
 Result<SnapshotChunk> SnapshotReader::read(std::size_t max_bytes) {
@@ -140,9 +140,9 @@ Status SnapshotReader::append_next(std::string& chunk, std::size_t room) {
 }
 
 Status SnapshotReader::compare_next(Sent& sent) {
-  SEGUE_ASSIGN_OR_RETURN(checksum, compared_.step(*file_, sent.bytes));
-  if (!checksum) return {};
-  if (checksum != sent.checksum) progress_.remaining_bytes += std::exchange(sent.bytes, 0);
+  SEGUE_ASSIGN_OR_RETURN(step, compared_.step(*file_, sent.bytes));
+  if (step == Step::kRetryLater) return {};
+  if (compared_.take() != sent.checksum) progress_.remaining_bytes += std::exchange(sent.bytes, 0);
   sent.checksum.reset();
   if (sent.bytes == transfers_.front().end) end_transfer();
   return {};

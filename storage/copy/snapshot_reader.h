@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/step.h"
 #include "storage/api/shard_copies.h"
 #include "storage/copy/staged_files.h"
 #include "storage/segment/segment_context.h"
@@ -30,9 +31,9 @@ class SnapshotReader {
   void continue_from(const std::vector<StagedFile>& files);
   /// Plans the round for a checkpoint that has just been written, and decides whether it is final.
   void begin_round(const ShardSnapshot& checkpoint, LogIndex applied);
-  /// In the final round, protects one more file from deletion. Returns true when none is left. No
+  /// In the final round, protects one more file from deletion. Returns kDone when none is left. No
   /// file of the checkpoint may be deleted until then.
-  Result<bool> pin_next();
+  Result<Step> pin_next();
   /// Returns the round's next chunk. Other rounds than the final one skip deleted files.
   Result<SnapshotChunk> read(std::size_t max_bytes);
   /// Releases the open file and the hard links.

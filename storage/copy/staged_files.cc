@@ -18,15 +18,18 @@ constexpr int kListingPartsPerStep = 16;
 
 }  // namespace
 
-Result<std::optional<std::uint64_t>> PrefixChecksum::step(File& file, std::uint64_t bytes) {
+Result<Step> PrefixChecksum::step(File& file, std::uint64_t bytes) {
   std::string part(std::min(bytes - offset_, kChecksumStepBytes), '\0');
   SEGUE_RETURN_IF_ERROR(file.read(offset_, part.data(), part.size()).status());
   checksum_.update(part);
   offset_ += part.size();
-  if (offset_ < bytes) return std::optional<std::uint64_t>();
+  return offset_ < bytes ? Step::kRetryLater : Step::kDone;
+}
+
+std::uint64_t PrefixChecksum::take() {
   const std::uint64_t digest = checksum_.digest();
   reset();
-  return std::optional(digest);
+  return digest;
 }
 
 void PrefixChecksum::reset() {
@@ -34,21 +37,22 @@ void PrefixChecksum::reset() {
   offset_ = 0;
 }
 
-bool StagedFiles::step() {
+Step StagedFiles::step() {
   if (!queues_) queues_ = entries_of("queues");
   for (int part = 0; part < kListingPartsPerStep; ++part) {
-    if ((paths_.empty() && queues_->empty()) || listed_.size() == kMaxStagedFiles) return true;
+    if ((paths_.empty() && queues_->empty()) || listed_.size() == kMaxStagedFiles)
+      return Step::kDone;
     if (paths_.empty()) {
       paths_ = entries_of(queues_->back());
       std::erase_if(paths_, [](const std::string& path) { return !is_segment_path(path); });
       queues_->pop_back();
-    } else if (const Result<bool> listed = read_part(paths_.back()); !listed || *listed) {
+    } else if (const Result<Step> step = read_part(paths_.back()); !step || *step == Step::kDone) {
       paths_.pop_back();
       file_.reset();
       checksum_.reset();
     }
   }
-  return false;
+  return Step::kRetryLater;
 }
 
 std::vector<std::string> StagedFiles::entries_of(const std::string& path) const {
@@ -58,7 +62,7 @@ std::vector<std::string> StagedFiles::entries_of(const std::string& path) const 
   return std::move(*names);
 }
 
-Result<bool> StagedFiles::read_part(const std::string& path) {
+Result<Step> StagedFiles::read_part(const std::string& path) {
   if (file_ == nullptr) {
     // After a failed sync, the page cache may have bytes that the disk lacks.
     SEGUE_ASSIGN_OR_RETURN(
@@ -67,9 +71,9 @@ Result<bool> StagedFiles::read_part(const std::string& path) {
     file_ = std::move(opened);
   }
   SEGUE_ASSIGN_OR_RETURN(bytes, file_->size());
-  SEGUE_ASSIGN_OR_RETURN(checksum, checksum_.step(*file_, bytes));
-  if (checksum) listed_.push_back({path, bytes, *checksum});
-  return checksum.has_value();
+  SEGUE_ASSIGN_OR_RETURN(step, checksum_.step(*file_, bytes));
+  if (step == Step::kDone) listed_.push_back({path, bytes, checksum_.take()});
+  return step;
 }
 
 }  // namespace segue::storage

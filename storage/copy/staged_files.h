@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/checksum.h"
+#include "common/base/step.h"
 #include "storage/api/shard_copies.h"
 #include "storage/io/file_system.h"
 
@@ -16,9 +17,11 @@ namespace segue::storage {
 /// Computes StagedFile::checksum in short steps.
 class PrefixChecksum {
  public:
-  /// Reads the next part of the first `bytes` of `file`. Returns their checksum once all are read,
-  /// and is then ready for another file. Missing bytes count as zeros.
-  Result<std::optional<std::uint64_t>> step(File& file, std::uint64_t bytes);
+  /// Reads the next part of the first `bytes` bytes of `file`. Returns kDone after the last part.
+  /// Missing bytes count as zeros.
+  Result<Step> step(File& file, std::uint64_t bytes);
+  /// Returns the checksum of the parts that were read, and is then ready for another file.
+  std::uint64_t take();
   void reset();
 
  private:
@@ -33,15 +36,15 @@ class StagedFiles {
   StagedFiles(FileSystem& files, std::string directory)
       : files_(files), directory_(std::move(directory)) {}
 
-  /// Does a few milliseconds of the work. Returns true when finished.
-  bool step();
+  /// Does a few milliseconds of the work. Returns kDone when finished.
+  Step step();
   std::vector<StagedFile> take() { return std::move(listed_); }
 
  private:
   /// Returns the paths of the entries of the subdirectory `path`.
   std::vector<std::string> entries_of(const std::string& path) const;
-  /// Returns true once the file is listed.
-  Result<bool> read_part(const std::string& path);
+  /// Returns kDone once the file is listed.
+  Result<Step> read_part(const std::string& path);
 
   FileSystem& files_;
   const std::string directory_;

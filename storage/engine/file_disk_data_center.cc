@@ -108,7 +108,7 @@ void FileDiskDataCenter::update_log_ends(TimePoint time) {
   executor_->post_urgent(
       {[this, written, noted = log_ends_.noted(), marked = durable_marked_file_] {
          *written = put_log_ends(noted, marked);
-         return true;
+         return Step::kDone;
        },
        [this, written] {
          writing_log_ends_ = false;
@@ -224,7 +224,7 @@ void FileDiskDataCenter::prepare_wal_files() {
   // Urgent, because publishing stalls when the WAL has no next file.
   executor_->post_urgent({[this] {
                             wal_->prepare_files();
-                            return true;
+                            return Step::kDone;
                           },
                           [this] { preparing_wal_files_ = false; }});
 }
@@ -238,7 +238,7 @@ void FileDiskDataCenter::refresh_free_bytes(TimePoint time) {
   executor_->post_urgent({[this, free] {
                             const auto bytes = files_.free_bytes(directory_->path());
                             if (bytes.is_ok()) *free = *bytes;
-                            return true;
+                            return Step::kDone;
                           },
                           [this, free] {
                             refreshing_free_bytes_ = false;
@@ -445,7 +445,7 @@ void FileDiskDataCenter::hold_for_backup(bool holds) {
 void FileDiskDataCenter::run_in_background(std::function<void()> work, std::function<void()> done) {
   executor_->post({[work = std::move(work)] {
                      work();
-                     return true;
+                     return Step::kDone;
                    },
                    std::move(done)});
 }

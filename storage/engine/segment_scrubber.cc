@@ -191,7 +191,7 @@ void SegmentScrubber::begin_slice() {
   running_ = true;
   executor_.post_idle({[scan = scan_] {
                          scan->step();
-                         return true;
+                         return Step::kDone;
                        },
                        [this] {
                          running_ = false;

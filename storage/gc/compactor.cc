@@ -261,19 +261,19 @@ void Compactor::scan_queues(TimePoint now) {
     const QueueId queue = queues_.front();
     queues_.pop_front();
     in_queues_.erase(queue);
-    if (!begin_step(queue)) continue;
+    if (begin_step(queue) == Step::kDone) continue;
     enqueue(queue);  // the queue may have more segments to compact
     if (copy_ != nullptr) return;
   }
 }
 
-bool Compactor::begin_step(QueueId queue) {
+Step Compactor::begin_step(QueueId queue) {
   const SegmentTable* const table = store_.table(queue);
   if (table == nullptr) {  // the queue has no segments left
     forced_.erase(queue);
     deferred_.erase(queue);
     debt_.forget(queue);
-    return false;
+    return Step::kDone;
   }
   // Reserve disk space for compaction lazily, once there are segments that could need it.
   if (reserve_ != nullptr && reserving_ && !has_reserve_ && !filling_reserve_ &&
@@ -284,7 +284,7 @@ bool Compactor::begin_step(QueueId queue) {
   garbage_ = 0;
   for (const SegmentUsage& segment : usage) garbage_ += segment.garbage();
   const GcThresholds configured = thresholds_of(queue);
-  if (paused_.contains(queue)) return false;
+  if (paused_.contains(queue)) return Step::kDone;
   const bool requested = forced_.contains(queue);
   const GcThresholds thresholds = requested ? forced(configured) : configured;
   const bool needs_checkpoint = waits_for_checkpoint(usage, thresholds);
@@ -293,23 +293,23 @@ bool Compactor::begin_step(QueueId queue) {
   const auto step = next_gc_step(usage, thresholds, credit, max_copy_bytes_);
   if (!step && !needs_checkpoint) {
     // A manual run lasts until the files on disk show its result.
-    if (requested && removing_.contains(queue)) return true;
+    if (requested && removing_.contains(queue)) return Step::kRetryLater;
     forced_.erase(queue);
     deferred_.erase(queue);
     if (next_gc_step(usage, configured, kNoLimit)) awaiting_credit_.insert(queue);
-    return false;
+    return Step::kDone;
   }
   // Postpone non-urgent compaction until the consumers are idle: they may be about to settle the
   // messages that would be copied.
   const bool urgent = requested || exceeds_space_bound(usage, configured) ||
                       nears_space_bound(usage, configured) || has_oversized(usage, configured);
-  if (!urgent && !is_quiet(queue, *table)) return false;
+  if (!urgent && !is_quiet(queue, *table)) return Step::kDone;
   if (needs_checkpoint) wanted_checkpoints_.insert(store_.shard_of(queue));
-  if (!step) return false;
+  if (!step) return Step::kDone;
   if (step->kind == GcStep::Kind::kSeal) {
     store_.end_active(queue);
     wanted_checkpoints_.insert(store_.shard_of(queue));
-    return true;
+    return Step::kRetryLater;
   }
   CopyPlan plan = store_.begin_collecting(queue, step->first, step->count);
   if (step->kind == GcStep::Kind::kSplit) plan.split_bytes = configured.segment_bytes;
@@ -319,7 +319,7 @@ bool Compactor::begin_step(QueueId queue) {
     copy_->source_bytes += usage[i].bytes;
   }
   if (allowance_ >= kMinSliceBytes) begin_slice();
-  return true;
+  return Step::kRetryLater;
 }
 
 GcThresholds Compactor::thresholds_of(QueueId queue) const {
@@ -348,8 +348,9 @@ void Compactor::begin_slice() {
   slice_running_ = true;
   copy_->slice_end = copy_->copier.progress_bytes() + static_cast<std::uint64_t>(allowance_);
   executor_.post_idle({[copy = copy_] {
-                         copy->finished = copy->copier.step();
-                         return copy->finished || copy->copier.progress_bytes() >= copy->slice_end;
+                         copy->finished = copy->copier.step() == Step::kDone;
+                         const bool is_over = copy->copier.progress_bytes() >= copy->slice_end;
+                         return copy->finished || is_over ? Step::kDone : Step::kRetryLater;
                        },
                        [this, before = copy_->copier.progress_bytes()] {
                          slice_running_ = false;
@@ -446,7 +447,7 @@ void Compactor::release_reserve() {
   next_reserve_ = now_ + kReserveRetryDelay;
   executor_.post({[reserve = reserve_] {
                     reserve->release();
-                    return true;
+                    return Step::kDone;
                   },
                   {}});
 }
@@ -461,7 +462,7 @@ void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
                     SegmentFiles& files = store_.worker().files;
                     removal->status = write_flags(files, *removal);
                     if (removal->status.is_ok()) files.remove(*removal->queue, removal->sources);
-                    return true;
+                    return Step::kDone;
                   },
                   [this, removal] {
                     removing_.erase(removing_.find(removal->queue->id));

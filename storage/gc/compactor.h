@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/clock.h"
+#include "common/base/step.h"
 #include "storage/api/gc_options.h"
 #include "storage/gc/gc_debt.h"
 #include "storage/gc/gc_reserve.h"
@@ -100,8 +101,9 @@ class Compactor {
   /// Schedules another scan of the queues whose compaction was postponed, if it may now proceed.
   void enqueue_waiting();
   void scan_queues(TimePoint now);
-  /// Starts the queue's next garbage collection step. Returns true if the queue needs another scan.
-  bool begin_step(QueueId queue);
+  /// Starts the queue's next garbage collection step. Returns kRetryLater if the queue needs
+  /// another scan.
+  Step begin_step(QueueId queue);
   void begin_slice();
   void end_copy();
   void remove_sources(std::shared_ptr<Removal> removal);

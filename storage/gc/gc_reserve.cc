@@ -30,21 +30,21 @@ GcReserve::GcReserve(SegmentContext& context, std::uint64_t segment_bytes)
       path_(context.root + "/" + kGcReserveName),
       bytes_(reserved_for(segment_bytes)) {}
 
-bool GcReserve::fill() {
-  const auto more = fill_some();
-  if (more.is_ok() && *more) return false;
+Step GcReserve::fill() {
+  const Result<Step> step = fill_some();
+  if (step.is_ok() && *step == Step::kRetryLater) return Step::kRetryLater;
   file_.reset();
-  if (!more.is_ok()) {
-    context_.log.debug("gc_reserve_not_created", {{"reason", more.status()}});
+  if (!step.is_ok()) {
+    context_.log.debug("gc_reserve_not_created", {{"reason", step.status()}});
     release();
   }
-  return true;
+  return Step::kDone;
 }
 
-Result<bool> GcReserve::fill_some() {
+Result<Step> GcReserve::fill_some() {
   if (file_ == nullptr) {
     complete_ = exists();
-    if (complete_) return false;
+    if (complete_) return Step::kDone;
     release();  // delete a partial file left by a crash
     SEGUE_ASSIGN_OR_RETURN(free, context_.files.free_bytes(context_.root));
     // Do not reserve space on a nearly full disk, because messages need what is left.
@@ -60,7 +60,7 @@ Result<bool> GcReserve::fill_some() {
   SEGUE_RETURN_IF_ERROR(write_bytes(*file_, written_, zeros));
   written_ += zeros.size();
   complete_ = written_ == bytes_;
-  return !complete_;
+  return complete_ ? Step::kDone : Step::kRetryLater;
 }
 
 bool GcReserve::exists() const {

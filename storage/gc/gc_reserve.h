@@ -5,6 +5,7 @@
 #include <string>
 
 #include "common/base/status.h"
+#include "common/base/step.h"
 #include "storage/segment/segment_context.h"
 
 namespace segue::storage {
@@ -21,16 +22,16 @@ class GcReserve {
   /// `segment_bytes` is the maximum segment size. `context` must outlive the reserve.
   GcReserve(SegmentContext& context, std::uint64_t segment_bytes);
 
-  /// Grows the reserve file by about 1 MiB. Call repeatedly until it returns true, then check
+  /// Grows the reserve file by about 1 MiB. Call repeatedly until it returns kDone, then check
   /// is_complete() for success. On failure, such as a full disk, the file is deleted.
-  bool fill();
+  Step fill();
   bool is_complete() const { return complete_; }
   /// Deletes the file to free its space.
   void release();
 
  private:
-  /// Writes the next chunk of zeros. Returns true if the file is still incomplete.
-  Result<bool> fill_some();
+  /// Writes the next chunk of zeros. Returns kDone once the file is complete.
+  Result<Step> fill_some();
   /// Returns true if a full-size file already exists, for example from before a restart.
   bool exists() const;
 

@@ -46,19 +46,19 @@ std::uint32_t SegmentCopier::next_valid(const CopySource& source, std::uint32_t 
   return source.messages;
 }
 
-bool SegmentCopier::step() {
+Step SegmentCopier::step() {
   if (!full_ && !end_) {
     status_ = copy_some();
   } else if (segment_ != nullptr) {
     status_ = finish_segment();
   } else {
     status_ = finish();
-    if (status_.is_ok()) return true;
+    if (status_.is_ok()) return Step::kDone;
   }
-  if (status_.is_ok()) return false;
+  if (status_.is_ok()) return Step::kRetryLater;
   data_.reset();
   if (!renamed_) remove_files();
-  return true;
+  return Step::kDone;
 }
 
 Status SegmentCopier::begin(Sequence first) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "common/base/step.h"
 #include "storage/segment/segment_buffer.h"
 #include "storage/segment/segment_context.h"
 #include "storage/segment/segment_files.h"
@@ -27,8 +28,8 @@ class SegmentCopier {
   /// The references must outlive the copier.
   SegmentCopier(SegmentContext& context, SegmentFiles& files, SegmentReader& reader, CopyPlan plan);
 
-  /// Copies about 1 MiB. Returns true when the copy has finished or failed.
-  bool step();
+  /// Copies about 1 MiB. Returns kDone when the copy has finished or failed.
+  Step step();
   /// Returns the error if the copy failed. A failed copy deletes its partial output.
   const Status& status() const { return status_; }
   /// Returns the new segments' metadata in sequence order. Call once, after success.

@@ -108,12 +108,11 @@ void BackgroundThread::run() {
   Current current;
   while (BackgroundJob* const job = take(current)) {
     budget_.begin_step(/*deferrable=*/job == &current.idle, clock_.now());
-    const bool finished = job->step();
+    Step step = job->step();
     // Urgent jobs run to completion.
-    while (job == &current.urgent && !finished && !job->step()) {
-    }
+    while (job == &current.urgent && step == Step::kRetryLater) step = job->step();
     budget_.end_step(clock_.now());
-    if (!finished && job != &current.urgent) continue;
+    if (step == Step::kRetryLater) continue;
     auto done = std::move(job->done);
     *job = {};  // release the job's resources before reporting completion
     finish(std::move(done));
@@ -136,14 +135,14 @@ bool InlineExecutor::step() {
   if (!urgent_.empty()) {
     BackgroundJob job = std::move(urgent_.front());
     urgent_.pop_front();
-    while (!job.step()) {
+    while (job.step() == Step::kRetryLater) {
     }
     if (job.done) done_.push_back(std::move(job.done));
     return true;
   }
   std::deque<BackgroundJob>& lane = bulk_.empty() ? idle_jobs_ : bulk_;
   if (lane.empty()) return false;
-  if (!lane.front().step()) return true;
+  if (lane.front().step() == Step::kRetryLater) return true;
   if (lane.front().done) done_.push_back(std::move(lane.front().done));
   lane.pop_front();
   return true;

@@ -10,14 +10,15 @@
 #include <thread>
 #include <utility>
 
+#include "common/base/step.h"
 #include "storage/io/disk_budget.h"
 
 namespace segue::storage {
 
 /// Disk work that runs off the reactor thread.
 struct BackgroundJob {
-  /// Does a few milliseconds of the work. Returns true when the job is finished.
-  std::function<bool()> step;
+  /// Does a few milliseconds of the work. Is repeated until it returns kDone.
+  std::function<Step()> step;
   /// Called from poll() after the last step. May be empty.
   std::function<void()> done;
 };
@@ -28,7 +29,7 @@ BackgroundJob job_of(Work work, Done done) {
   auto result = std::make_shared<std::optional<decltype(work())>>();
   return {[result, run = std::move(work)] {
             result->emplace(run());
-            return true;
+            return Step::kDone;
           },
           [result, report = std::move(done)] { report(std::move(**result)); }};
 }

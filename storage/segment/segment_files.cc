@@ -205,13 +205,13 @@ bool SegmentFiles::needs_space_of_trash() {
   return free.is_ok() && *free < kAmpleBytes;
 }
 
-Result<bool> SegmentFiles::empty_some_trash() {
+Result<Step> SegmentFiles::empty_some_trash() {
   constexpr int kDirectoriesPerCall = 16;
   const std::string trash = context_.root + "/" + kTrashName;
   if (synced_trash_.empty()) {
     SEGUE_ASSIGN_OR_RETURN(names, list_if_exists(context_.files, trash));
     has_trash_ = !names.empty();
-    if (!has_trash_) return false;
+    if (!has_trash_) return Step::kDone;
     // Without the sync, a crash could put a directory back without its indexes. See remove().
     SEGUE_RETURN_IF_ERROR(sync_everything());
     synced_trash_ = std::move(names);
@@ -221,7 +221,7 @@ Result<bool> SegmentFiles::empty_some_trash() {
     synced_trash_.pop_back();
     SEGUE_RETURN_IF_ERROR(remove_tree(context_.files, entry));
   }
-  return true;
+  return Step::kRetryLater;
 }
 
 }  // namespace segue::storage

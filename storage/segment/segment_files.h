@@ -14,6 +14,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/status.h"
+#include "common/base/step.h"
 #include "storage/io/file_system.h"
 #include "storage/segment/segment_context.h"
 #include "storage/segment/segment_format.h"
@@ -105,8 +106,8 @@ class SegmentFiles {
   void remove_queue(QueueFiles& queue);
   /// Like remove_queue(), but only renames the directory into the trash, which needs no sync.
   void move_to_trash(QueueFiles& queue);
-  /// Deletes a few directories from the trash. Returns true if more may be left.
-  Result<bool> empty_some_trash();
+  /// Deletes a few directories from the trash. Returns kDone once it finds the trash empty.
+  Result<Step> empty_some_trash();
   /// Returns true if the disk is nearly full while the trash holds files.
   bool needs_space_of_trash();
 

@@ -5,7 +5,7 @@
 
 namespace segue::storage {
 
-bool IndexScan::step(SegmentFiles& open_files, SegmentReader& reader) {
+Step IndexScan::step(SegmentFiles& open_files, SegmentReader& reader) {
   constexpr std::uint32_t kEntriesPerStep = 1u << 16;  // limits each step to about 1-2 ms
   const std::uint32_t first = plan.first + scanned;
   // The steps start small, because a scan may end after a few entries.
@@ -18,14 +18,14 @@ bool IndexScan::step(SegmentFiles& open_files, SegmentReader& reader) {
                           index_rebuilt);
   }();
   status = entries.status();
-  if (!status.is_ok()) return true;
+  if (!status.is_ok()) return Step::kDone;
   for (const IndexEntry& entry : *entries) {
     const std::uint32_t ordinal = plan.first + scanned++;
-    if (plan.is_valid(ordinal) && !visit(ordinal, entry)) return true;
+    if (plan.is_valid(ordinal) && !visit(ordinal, entry)) return Step::kDone;
   }
-  if (first + count < plan.end) return false;
+  if (first + count < plan.end) return Step::kRetryLater;
   finish();
-  return true;
+  return Step::kDone;
 }
 
 bool ExpiredIndexScan::visit(std::uint32_t ordinal, const IndexEntry& entry) {

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "common/base/status.h"
+#include "common/base/step.h"
 #include "storage/segment/segment_expiry.h"
 #include "storage/segment/segment_reader.h"
 #include "storage/segment/segment_table.h"
@@ -15,8 +16,8 @@ namespace segue::storage {
 class IndexScan {
  public:
   virtual ~IndexScan() = default;
-  /// Scans the next batch of entries. Returns true when the scan has finished or failed.
-  bool step(SegmentFiles& open_files, SegmentReader& reader);
+  /// Scans the next batch of entries. Returns kDone when the scan has finished or failed.
+  Step step(SegmentFiles& open_files, SegmentReader& reader);
 
   std::shared_ptr<QueueFiles> files;
   ExpiryPlan plan;

@@ -144,30 +144,30 @@ void SegmentStore::store(ShardId shard, QueueId id, std::vector<MessageRun> runs
   executor_.post({[this, call] { return step_store(*call); }, [this, call] { end_store(*call); }});
 }
 
-bool SegmentStore::step_store(StoreCall& call) {
+Step SegmentStore::step_store(StoreCall& call) {
   QueueFiles& files = *call.files;
   if (files.failed_attempt == call.attempt) {
     call.status = files.failure;
-    return true;
+    return Step::kDone;
   }
   if (worker_.files.needs_space_of_trash()) {
     // A replay would otherwise lack the space of the files that it writes again.
-    const Result<bool> more = worker_.files.empty_some_trash();
-    if (more.is_ok() && *more) return false;
+    const Result<Step> step = worker_.files.empty_some_trash();
+    if (step.is_ok() && *step == Step::kRetryLater) return Step::kRetryLater;
   }
   const SegmentWrite& write = call.writes[call.write];
   call.status = worker_.writer.write_some(files, write, context_.step_bytes(), call.progress);
   if (!call.status.is_ok()) {
     files.failed_attempt = call.attempt;
     files.failure = call.status;
-    return true;
+    return Step::kDone;
   }
   if (call.progress.messages == write.messages) {
     SEGUE_CHECK(write.data_offset + call.progress.bytes == write.records_end);
     call.progress = {};
     ++call.write;
   }
-  return call.write == call.writes.size();
+  return call.write == call.writes.size() ? Step::kDone : Step::kRetryLater;
 }
 
 void SegmentStore::end_store(StoreCall& call) {
@@ -224,7 +224,7 @@ void SegmentStore::update_queue_stat(const Queue& queue) {
   executor_.post({[this, files = queue.files, total = queue.table.total_messages(),
                    valid = queue.table.messages()] {
                     write_queue_stat(context_, files->directory, total, valid);
-                    return true;
+                    return Step::kDone;
                   },
                   {}});
 }
@@ -255,7 +255,7 @@ void SegmentStore::begin_load(std::shared_ptr<LoadCall> call) {
   if (call->name.empty()) call->name = name_of(*call->files);
   executor_.post_urgent({[this, call] {
                            call->read = worker_.reader.read(*call->files, call->name, call->plan);
-                           return true;
+                           return Step::kDone;
                          },
                          [this, call] { end_load(call); }});
 }
@@ -385,7 +385,7 @@ void SegmentStore::remove_segments(Queue& queue, std::vector<SegmentName> segmen
   if (queue.table.empty() && queue.pending_stores == 0) return;
   executor_.post({[this, files = queue.files, gone = std::move(segments)] {
                     worker_.files.remove(*files, gone);
-                    return true;
+                    return Step::kDone;
                   },
                   {}});
   update_queue_stat(queue);
@@ -416,8 +416,12 @@ void SegmentStore::remove_directory(const std::shared_ptr<QueueFiles>& files) {
   constexpr std::size_t kMaxDirectRemovals = 64;
   const bool many = ++pending_removals_ > kMaxDirectRemovals;
   executor_.post({[this, files, many] {
-                    many ? worker_.files.move_to_trash(*files) : worker_.files.remove_queue(*files);
-                    return true;
+                    if (many) {
+                      worker_.files.move_to_trash(*files);
+                    } else {
+                      worker_.files.remove_queue(*files);
+                    }
+                    return Step::kDone;
                   },
                   [this, many] {
                     --pending_removals_;
@@ -428,11 +432,11 @@ void SegmentStore::remove_directory(const std::shared_ptr<QueueFiles>& files) {
 void SegmentStore::empty_trash() {
   if (stopped_ || std::exchange(emptying_trash_, true)) return;
   executor_.post(job_of([this] { return worker_.files.empty_some_trash(); },
-                        [this](const Result<bool>& more) {
+                        [this](const Result<Step>& step) {
                           emptying_trash_ = false;
-                          if (!more.is_ok()) {
-                            context_.log.warn("trash_not_emptied", {{"reason", more.status()}});
-                          } else if (*more) {
+                          if (!step.is_ok()) {
+                            context_.log.warn("trash_not_emptied", {{"reason", step.status()}});
+                          } else if (*step == Step::kRetryLater) {
                             empty_trash();
                           }
                         }));

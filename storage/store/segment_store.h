@@ -9,6 +9,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "common/base/step.h"
 #include "storage/api/disk_data_center.h"
 #include "storage/io/background_thread.h"
 #include "storage/segment/segment_context.h"
@@ -157,7 +158,7 @@ class SegmentStore {
   Queue& queue_for(ShardId shard, QueueId id);
   Queue* find(const std::shared_ptr<QueueFiles>& files);
   void end_store(StoreCall& call);
-  bool step_store(StoreCall& call);
+  Step step_store(StoreCall& call);
   /// Reports each segment that `call` has filled and continued in a new one.
   void report_splits(Queue& queue, const StoreCall& call);
   /// Logs that the segments `from` have become the segments `into`.

@@ -22,16 +22,16 @@ class SequentialFileReader {
   SequentialFileReader(FileSystem& files, std::deque<std::string> paths)
       : files_(files), paths_(std::move(paths)) {}
 
-  /// Reads the next chunk into the page cache. Returns false when all files have been read.
-  bool read_chunk() {
-    if (file_ == nullptr && !open_next()) return false;
+  /// Reads the next chunk into the page cache. Returns kDone when all files have been read.
+  Step read_chunk() {
+    if (file_ == nullptr && !open_next()) return Step::kDone;
     const auto read = file_->read(offset_, bytes_.data(), bytes_.size());
     if (read.is_ok() && *read == bytes_.size()) {
       offset_ += *read;
     } else {
       file_.reset();
     }
-    return true;
+    return Step::kRetryLater;
   }
 
  private:
@@ -66,9 +66,10 @@ WalPrefetch::WalPrefetch(FileSystem& files, const std::string& directory,
   }
   if (executor == nullptr) return;
   auto reader = std::make_shared<SequentialFileReader>(files, std::move(paths));
-  executor->post_idle(
-      {[reader, cancelled = cancelled_] { return cancelled->load() || !reader->read_chunk(); },
-       {}});
+  executor->post_idle({[reader, cancelled = cancelled_] {
+                         return cancelled->load() ? Step::kDone : reader->read_chunk();
+                       },
+                       {}});
 }
 
 }  // namespace segue::storage

@@ -270,9 +270,11 @@ class Load {
       if (byte_at(body, 1) != 0) fail("the broker refused the login of " + client.id);
       const bool is_present = byte_at(body, 0) == 1;
       resumed += is_present ? 1 : 0;
-      client.filter.empty() || (is_present && client.is_subscribed)
-          ? set_ready(client)
-          : subscribe(client, client.filter);
+      if (client.filter.empty() || (is_present && client.is_subscribed)) {
+        set_ready(client);
+      } else {
+        subscribe(client, client.filter);
+      }
     } else if (type == kSuback && byte_at(body, 2) == 1) {
       client.is_subscribed = true;
       set_ready(client);

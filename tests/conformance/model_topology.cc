@@ -216,7 +216,11 @@ std::optional<std::set<std::string>> ModelTopology::route(
       if (!targets) return std::nullopt;
       if (targets->empty()) visit(alternate_of(exchange));
       for (const std::string& target : *targets) {
-        is_queue_name(target) ? (void)reached.insert(target) : visit(target);
+        if (is_queue_name(target)) {
+          reached.insert(target);
+        } else {
+          visit(target);
+        }
       }
     }
     // If no queue matched, try the alternates of every visited exchange.

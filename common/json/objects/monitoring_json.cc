@@ -6,6 +6,16 @@
 
 namespace segue {
 
+namespace {
+
+/// Returns nullopt for 0, which means no connection.
+std::optional<std::string> connection_id_text(std::uint64_t id) {
+  if (id == 0) return std::nullopt;
+  return std::to_string(id);
+}
+
+}  // namespace
+
 std::string attention_json(const v1::ListAttentionOk& attention) {
   JsonWriter json;
   json.begin_object().field("total_count", attention.total());
@@ -48,8 +58,7 @@ std::string event_json(const v1::ClusterEvent& event) {
 std::string publisher_json(const v1::PublisherDescription& publisher) {
   const v1::SessionDescription& session = publisher.session();
   JsonWriter json;
-  json.begin_object().key("connection");
-  session.id() == 0 ? json.null() : json.value(std::to_string(session.id()));
+  json.begin_object().field("connection", connection_id_text(session.id()));
   json.field("router", session.router()).field("client_name", session.client_name());
   json.field("user", session.user())
       .field("peer_host", session.address())
@@ -81,8 +90,8 @@ std::string trace_event_json(const v1::TraceEvent& event) {
   json.field("kind", enum_text(v1::TraceEvent::Kind_Name(event.kind())))
       .field("member", event.member());
   json.field("message_id", event.message_id()).field("exchange", event.exchange());
-  json.field("routing_key", event.routing_key()).field("queue", event.queue()).key("connection");
-  event.session() == 0 ? json.null() : json.value(std::to_string(event.session()));
+  json.field("routing_key", event.routing_key()).field("queue", event.queue());
+  json.field("connection", connection_id_text(event.session()));
   return json.field("client", event.client()).field("detail", event.detail()).end_object().take();
 }
 

@@ -22,7 +22,7 @@ namespace {
 
 void write_queue_policies(JsonWriter& json, const v1::QueuePolicies& policies) {
   const auto name = [&](const char* key, const std::string& policy) {
-    policy.empty() ? json.key(key).null() : json.field(key, policy);
+    json.field(key, policy.empty() ? std::nullopt : std::optional(policy));
   };
   name("policy", policies.policy());
   name("operator_policy", policies.operator_policy());
@@ -139,8 +139,9 @@ std::string queue_json(const v1::QueueDescription& queue, bool queried) {
   json.field("messages_delayed", queue.delayed()).field("consumers", queue.consumers());
   json.field("message_bytes", queue.bytes()).field("disk_bytes", queue.disk_bytes());
   json.field("memory", queue.memory_bytes()).field("head_age_ms", queue.head_age_ms());
-  json.field("message_bytes_ready", queue.ready_bytes()).key("head_message_timestamp");
-  queue.head_timestamp_ms() == 0 ? json.null() : json.value(queue.head_timestamp_ms() / 1000);
+  json.field("message_bytes_ready", queue.ready_bytes());
+  const auto head_ms = queue.head_timestamp_ms();
+  json.field("head_message_timestamp", head_ms == 0 ? std::nullopt : std::optional(head_ms / 1000));
   for (const char* name : {"consumer_capacity", "consumer_utilisation"})
     json.key(name).value(queue.consumer_capacity(), 3);
   json.field("enqueued_total", queue.enqueued_total());

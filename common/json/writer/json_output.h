@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -31,6 +32,11 @@ class JsonWriter {
   JsonWriter& value(std::int32_t number) { return value(std::int64_t{number}); }
   /// Writes `number` rounded to `decimals`, or null if it is not finite.
   JsonWriter& value(double number, int decimals = 3);
+  /// Writes null if `content` is empty.
+  template <typename T>
+  JsonWriter& value(const std::optional<T>& content) {
+    return content ? value(*content) : null();
+  }
   /// Writes the shortest form that round-trips, always with a decimal point or an exponent.
   JsonWriter& exact(double number);
   JsonWriter& null();

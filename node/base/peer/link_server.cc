@@ -287,13 +287,14 @@ bool LinkServer::must_wait(Peer& peer, const v1::PeerFrame& frame) {
         Notify::kPeer);
     return false;
   }
-  return frame.catalog_index() > applied_.index.value || !peer.held.empty() || !prepare(frame);
+  return frame.catalog_index() > applied_.index.value || !peer.held.empty() ||
+         prepare(frame) == Step::kRetryLater;
 }
 
-bool LinkServer::prepare(const v1::PeerFrame& frame) {
-  if (handler_->prepare(frame)) return true;
-  awaits_handler_ = true;
-  return false;
+Step LinkServer::prepare(const v1::PeerFrame& frame) {
+  const Step step = handler_->prepare(frame);
+  if (step == Step::kRetryLater) awaits_handler_ = true;
+  return step;
 }
 
 bool LinkServer::refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame) {
@@ -365,7 +366,7 @@ void LinkServer::release_held(Peer& peer) {
     v1::PeerFrame* frame = parse(message);
     SEGUE_CHECK(frame != nullptr);  // the frame already parsed once, when it arrived
     if (refuse_other_catalog(peer, *frame) || frame->catalog_index() > applied_.index.value) return;
-    if (!prepare(*frame)) return;
+    if (prepare(*frame) == Step::kRetryLater) return;
     peer.held_bytes -= held_bytes_of(message);
     SharedBytes bodies = std::move(message.bodies);
     dispatch(peer, *frame, std::move(bodies));

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/base/clock.h"
+#include "common/base/step.h"
 #include "common/catalog/catalog_state.h"
 #include "common/process/logging.h"
 #include "common/zmq/link.h"
@@ -124,7 +125,7 @@ class LinkServer final : public PeerOutput {
   Status check_hello(const v1::PeerFrame& frame) const;
   void on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame& frame);
   bool must_wait(Peer& peer, const v1::PeerFrame& frame);
-  bool prepare(const v1::PeerFrame& frame);
+  Step prepare(const v1::PeerFrame& frame);
   /// Fails the link and returns true if the peer uses an unrelated catalog, such as one from before
   /// the cluster was recreated.
   bool refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame);

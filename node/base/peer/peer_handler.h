@@ -7,6 +7,7 @@
 #include "common/base/bytes.h"
 #include "common/base/clock.h"
 #include "common/base/status.h"
+#include "common/base/step.h"
 #include "node/base/peer/peer_output.h"
 #include "segue/v1/peer.pb.h"
 
@@ -45,9 +46,9 @@ class PeerHandler {
   /// Called once when an established link closes or fails. If the peer reconnects, this call comes
   /// before on_peer_up() for the new link.
   virtual void on_peer_lost(PeerId peer, const PeerIdentity& identity) = 0;
-  /// Prepares for on_peer_frame(). Returns false if that needs more time. The frame and the peer's
-  /// later frames then wait, and the call is repeated in the next loop iteration.
-  virtual bool prepare(const v1::PeerFrame& /*frame*/) { return true; }
+  /// Prepares for on_peer_frame(). Returns kRetryLater if that needs more time. The frame and the
+  /// peer's later frames then wait, and the call is repeated in the next loop iteration.
+  virtual Step prepare(const v1::PeerFrame& /*frame*/) { return Step::kDone; }
   /// Called when the peer's frames begin to wait for this node, and when the last one is handled.
   virtual void on_peer_held(PeerId /*peer*/, bool /*held*/) {}
   /// Handles any frame except hello, heartbeat and close. The frame may be modified and is valid

@@ -18,15 +18,16 @@ bool Rebuild::is_best_source() {
   return *verified_ && !context_.host.log(shard_)->defect();
 }
 
-Result<bool> Rebuild::step(ReplicaLeader& leader) {
+Result<Step> Rebuild::step(ReplicaLeader& leader) {
   const FollowerProgress* target = leader.find_copy(copy_);
   using State = FollowerProgress::State;
   if (target == nullptr || target->state() == State::kReplicating ||
       target->state() == State::kTooFarBehind) {
-    return true;
+    return Step::kDone;
   }
   SEGUE_RETURN_IF_ERROR(sender_.poll());
-  if ((!sender_.has_offered() && !is_best_source()) || !sender_.offer()) return false;
+  if (!sender_.has_offered() && !is_best_source()) return Step::kRetryLater;
+  if (sender_.offer() == Step::kRetryLater) return Step::kRetryLater;
   if (!sender_.has_begun()) {
     sender_.begin(copy_);
     context_.node.log.info("rebuild_started", {{"shard", shard_},
@@ -40,7 +41,7 @@ Result<bool> Rebuild::step(ReplicaLeader& leader) {
   leader.set_rebuilding(copy_, sender_.convergence().holds_publishers() &&
                                    sender_.stalled_for() < context_.timeouts.lease());
   SEGUE_RETURN_IF_ERROR(sender_.check_progress());
-  return false;
+  return Step::kRetryLater;
 }
 
 }  // namespace segue::node

@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "common/base/step.h"
 #include "node/cluster/replication/replica_leader.h"
 #include "node/cluster/transfer/shard_sender.h"
 
@@ -20,9 +21,9 @@ class Rebuild {
   ShardId shard() const { return shard_; }
   const std::string& node() const { return sender_.node(); }
   const ShardSender& sender() const { return sender_; }
-  /// Advances the transfer. Returns true once it is complete or no longer needed. After an error,
+  /// Advances the transfer. Returns kDone once it is complete or no longer needed. After an error,
   /// the caller must destroy this object.
-  Result<bool> step(ReplicaLeader& leader);
+  Result<Step> step(ReplicaLeader& leader);
   TimePoint next_timer() const { return sender_.next_timer(); }
 
  private:

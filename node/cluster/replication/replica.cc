@@ -443,13 +443,13 @@ void Replica::claim_if_elected() {
 
 // ---- Shutdown
 
-bool Replica::record_shutdown() {
-  if (record() == nullptr || shutdown_position(*record())) return false;
+Step Replica::record_shutdown() {
+  if (record() == nullptr || shutdown_position(*record())) return Step::kDone;
   const v1::ReplicaSet& current = *record();
-  if (!context_.records.can_swap(shard_) || has_won()) return true;
+  if (!context_.records.can_swap(shard_) || has_won()) return Step::kRetryLater;
   if (leader_) {
     const std::optional<LogPosition> end = leader_->committed_bound();
-    if (!end) return true;
+    if (!end) return Step::kRetryLater;
     // Step down first. This node never leads the same epoch twice, so nothing more can commit until
     // a new record starts another epoch.
     become(Role::kFollower);
@@ -458,16 +458,16 @@ bool Replica::record_shutdown() {
     last.mutable_shutdown()->set_last_epoch(end->epoch);
     last.mutable_shutdown()->set_last_index(end->index);
     context_.records.swap(std::move(last));
-    return true;
+    return Step::kRetryLater;
   }
   // This follower knows that it has every committed entry, but a restart loses that knowledge. If
   // the leader is gone and the remaining replicas lack a quorum, become the leader first. Only a
   // leader can record the end of the log, because only it knows that nothing more will commit.
-  if (!has_proof() || count_in_sync(current) > current.min_in_sync()) return false;
+  if (!has_proof() || count_in_sync(current) > current.min_in_sync()) return Step::kDone;
   if (context_.now() - heard_at_ < context_.timeouts.lease())
-    return context_.link(current.leader()) == nullptr;
+    return context_.link(current.leader()) == nullptr ? Step::kRetryLater : Step::kDone;
   claim_token_ = context_.records.swap(next_epoch(current, context_.self()));
-  return true;
+  return Step::kRetryLater;
 }
 
 bool Replica::delays_shutdown() const {

@@ -5,6 +5,7 @@
 #include <span>
 #include <string>
 
+#include "common/base/step.h"
 #include "node/cluster/replication/election.h"
 #include "node/cluster/replication/replica_follower.h"
 #include "node/cluster/replication/replica_leader.h"
@@ -51,8 +52,8 @@ class Replica {
   /// removed from its in-sync set, or to acknowledge a new leader's first entry.
   bool delays_shutdown() const;
   /// Stops leading, and writes the end of the committed log to etcd. Call on every tick in the last
-  /// phase of a shutdown. Returns true while the node should wait for that write.
-  bool record_shutdown();
+  /// phase of a shutdown. Returns kRetryLater while the node should wait for that write.
+  Step record_shutdown();
 
   /// Returns nullopt if there is nothing to announce to routers.
   std::optional<v1::ShardNotice> notice() const;

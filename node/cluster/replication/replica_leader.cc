@@ -101,7 +101,7 @@ void ReplicaLeader::step() {
   if (is_serving() || !can_serve()) return;
   SEGUE_CHECK(log_.applied() >= first_index_);
   const v1::ShardHandover* const handover = handover_ ? &*handover_ : nullptr;
-  if (!context_.node.host.prepare_to_serve(shard_, handover)) return;
+  if (context_.node.host.prepare_to_serve(shard_, handover) == Step::kRetryLater) return;
   context_.host.resume(shard_, handover);
   handover_.reset();
   context_.node.log.info("shard_serving", {{"shard", shard_}, {"epoch", epoch_}});

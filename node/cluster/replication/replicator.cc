@@ -318,16 +318,16 @@ void Replicator::abandon_rebuild(ShardId shard) {
 void Replicator::step_rebuild() {
   if (rebuild_) {
     ReplicaLeader* leader = replicas_[rebuild_->shard().value].leader();
-    const Result<bool> done = leader != nullptr ? rebuild_->step(*leader) : true;
-    if (done && !*done) return;
-    if (done) {
+    const Result<Step> step = leader != nullptr ? rebuild_->step(*leader) : Step::kDone;
+    if (step && *step == Step::kRetryLater) return;
+    if (step) {
       ++context_.counted.rebuilds;
     } else {
       context_.node.log.warn(
           "rebuild_interrupted",
-          {{"shard", rebuild_->shard()}, {"node", rebuild_->node()}, {"reason", done.status()}});
+          {{"shard", rebuild_->shard()}, {"node", rebuild_->node()}, {"reason", step.status()}});
     }
-    next_rebuild_ = context_.now() + (done ? Duration::zero() : context_.timeouts.heartbeat());
+    next_rebuild_ = context_.now() + (step ? Duration::zero() : context_.timeouts.heartbeat());
     end_rebuild();
   }
   if (idle_ || context_.now() < next_rebuild_ || shutdown_.has_started()) return;

@@ -21,7 +21,7 @@ void ShutdownSequence::on_tick(std::deque<Replica>& replicas) {
     phase_began_ = now;
   }
   bool waits = false;
-  for (Replica& replica : replicas) waits |= replica.record_shutdown();
+  for (Replica& replica : replicas) waits |= replica.record_shutdown() == Step::kRetryLater;
   phase_ = waits && !has_timed_out() ? Phase::kRecordingLogEnds : Phase::kFinished;
 }
 

@@ -33,7 +33,8 @@ void LocalShards::step() {
     if (context_.dropping.contains(shard)) return false;
     const v1::ShardPlacement& record = context_.record(shard);
     if (!arriving_copy(shard)) context_.copies.discard_staged(shard);
-    return record.node() == context_.options.node_id ? serve(record) : release(record);
+    const Step step = record.node() == context_.options.node_id ? serve(record) : release(record);
+    return step == Step::kDone;
   });
 }
 
@@ -83,22 +84,23 @@ Status LocalShards::why_not_served(const v1::ShardPlacement& record) const {
   return {};
 }
 
-bool LocalShards::serve(const v1::ShardPlacement& record) {
+Step LocalShards::serve(const v1::ShardPlacement& record) {
   const ShardId shard = placed_shard(record);
   const ShardStatus status = context_.host.status(shard).value_or(ShardStatus());
   // Wait for the log to commit, because one of its entries may be a seal that forbids serving.
-  if (!status.serving && status.applied < status.last_index) return false;
+  if (!status.serving && status.applied < status.last_index) return Step::kRetryLater;
   if (const Status problem = why_not_served(record); !problem) {
-    if (status.serving && !fence(record)) return false;
+    if (status.serving && fence(record) == Step::kRetryLater) return Step::kRetryLater;
     if (problem.code() == Code::kCorruption && reported_.insert(shard).second) {
       context_.log.error("shard_not_served", {{"shard", shard}, {"reason", problem}});
     }
-    return true;
+    return Step::kDone;
   }
   if (!status.serving) {
     const bool is_prepared =
-        !context_.host.status(shard) || context_.host.prepare_to_serve(shard, handover_of(shard));
-    if (!is_prepared || !lead(record)) return false;
+        !context_.host.status(shard) ||
+        context_.host.prepare_to_serve(shard, handover_of(shard)) == Step::kDone;
+    if (!is_prepared || !lead(record)) return Step::kRetryLater;
     if (status.seal)
       context_.log.info("shard_resumed", {{"shard", shard}, {"epoch", record.epoch()}});
   }
@@ -118,40 +120,40 @@ Status LocalShards::lead(const v1::ShardPlacement& record) {
   return {};
 }
 
-bool LocalShards::dismiss_previous_node(const v1::ShardPlacement& record) {
-  if (record.previous_node().empty()) return true;
+Step LocalShards::dismiss_previous_node(const v1::ShardPlacement& record) {
+  if (record.previous_node().empty()) return Step::kDone;
   if (context_.host.status(placed_shard(record))->epoch == record.epoch()) {
     v1::ShardPlacement changed = record;
     changed.clear_previous_node();
     context_.store.compare_and_swap(std::move(changed));
   }
-  return false;
+  return Step::kRetryLater;
 }
 
-bool LocalShards::release(const v1::ShardPlacement& record) {
+Step LocalShards::release(const v1::ShardPlacement& record) {
   const ShardId shard = placed_shard(record);
   const std::string& self = context_.options.node_id;
   const auto status = context_.host.status(shard);
-  if (status && status->serving && !fence(record)) return false;
+  if (status && status->serving && fence(record) == Step::kRetryLater) return Step::kRetryLater;
   const auto copy = context_.copies.copy(shard);
-  if (!copy || copy->dropped) return true;
+  if (!copy || copy->dropped) return Step::kDone;
 
   const bool outdated_record =
       record.version() <= copy->version || (status && status->epoch > record.epoch());
   const bool arriving = copy->id != 0 && record.move().copy() == copy->id;
-  if (outdated_record || arriving || record.previous_node() == self) return true;
+  if (outdated_record || arriving || record.previous_node() == self) return Step::kDone;
   if (context_.clock.now() >= next_drop_) drop(shard, record.version());
-  return false;
+  return Step::kRetryLater;
 }
 
 // Stops serving a copy that has been replaced. A leader seals before it loses a shard, so this is
 // needed only on a node that was started from an old disk image.
-bool LocalShards::fence(const v1::ShardPlacement& record) {
+Step LocalShards::fence(const v1::ShardPlacement& record) {
   const ShardId shard = placed_shard(record);
   context_.host.begin_export(shard, [](const storage::ReplayedRecord&) {});
   const bool sealed = context_.host.seal(shard, {record.copy(), record.version()}).is_ok();
   context_.host.end_export(shard);
-  return sealed;
+  return sealed ? Step::kDone : Step::kRetryLater;
 }
 
 void LocalShards::drop(ShardId shard, std::uint64_t version) {

@@ -5,6 +5,7 @@
 #include <set>
 #include <string>
 
+#include "common/base/step.h"
 #include "node/cluster/single_copy/single_copy_context.h"
 #include "node/cluster/transfer/transfer_owner.h"
 
@@ -42,11 +43,10 @@ class LocalShards final : public TransferOwner {
   Status accept_loss(const std::function<void()>& poll_disk);
 
  private:
-  // These return false if they must be called again.
-  bool serve(const v1::ShardPlacement& record);
-  bool dismiss_previous_node(const v1::ShardPlacement& record);
-  bool release(const v1::ShardPlacement& record);
-  bool fence(const v1::ShardPlacement& record);
+  Step serve(const v1::ShardPlacement& record);
+  Step dismiss_previous_node(const v1::ShardPlacement& record);
+  Step release(const v1::ShardPlacement& record);
+  Step fence(const v1::ShardPlacement& record);
 
   Status lead(const v1::ShardPlacement& record);
   const v1::ShardHandover* handover_of(ShardId shard) const;

@@ -50,7 +50,7 @@ bool OutgoingMove::follow_record() {
 
 Status OutgoingMove::step() {
   SEGUE_RETURN_IF_ERROR(sender_.poll());
-  if (!sender_.offer(context_.store.position())) return {};
+  if (sender_.offer(context_.store.position()) == Step::kRetryLater) return {};
   if (phase_ == Phase::kOffering) {
     claim();
     return sender_.check_progress();

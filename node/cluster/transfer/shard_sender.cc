@@ -90,14 +90,14 @@ bool ShardSender::has_room() const {
                           std::min(target_.window_bytes(), context_.options.window_bytes);
 }
 
-bool ShardSender::offer(CatalogPosition after) {
+Step ShardSender::offer(CatalogPosition after) {
   if (link_.is_up() && !std::exchange(offered_, true)) {
     v1::PeerFrame frame = frame_after(after);
     frame.mutable_transfer()->mutable_offer()->set_shard(shard_.value);
     frame.mutable_transfer()->mutable_offer()->set_bytes(context_.shard_bytes(shard_));
     send(std::move(frame));
   }
-  return target_.window_bytes() > 0;
+  return target_.window_bytes() > 0 ? Step::kDone : Step::kRetryLater;
 }
 
 void ShardSender::begin(std::uint64_t copy, CatalogPosition after) {

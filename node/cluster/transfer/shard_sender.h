@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/step.h"
 #include "common/catalog/catalog_state.h"
 #include "node/cluster/transfer/convergence.h"
 #include "node/cluster/transfer/transfer_context.h"
@@ -36,10 +37,10 @@ class ShardSender final : private NodeLink::Events {
   /// Connects, and reads the target's answers. Call first in each loop iteration. Returns an error
   /// once the link or the target has failed.
   Status poll();
-  /// Offers the shard as soon as the link is up, and returns true once the target has accepted. The
-  /// target accepts only after its other transfers, so this wait has no time limit. It handles this
-  /// message and that of begin() only once its catalog has reached `after`.
-  bool offer(CatalogPosition after = {});
+  /// Offers the shard as soon as the link is up, and returns kDone once the target has accepted.
+  /// The target accepts only after its other transfers, so this wait has no time limit. It handles
+  /// this message and that of begin() only once its catalog has reached `after`.
+  Step offer(CatalogPosition after = {});
   /// Starts the transfer, from which the target creates the copy with the id `copy`.
   void begin(std::uint64_t copy, CatalogPosition after = {});
   /// Sends as much as the window and the rate allow. Requires begin().

@@ -174,7 +174,7 @@ void DeadLetterForwarder::take_turn(DeadLetterTenant& tenant) {
   for (const bool is_retry : {first, !first}) {
     DeadLetterScan& scan = is_retry ? source->retry : source->head;
     const std::uint64_t resumed = suspended && is_retry == first ? suspended->number : 0;
-    more |= advance({*lane, source, scan, is_retry, resumed});
+    more |= advance({*lane, source, scan, is_retry, resumed}) == Step::kRetryLater;
     sender_.flush();
     if (tenant.sources > kMaxCachingSources && !tenant.suspended) scan.reader.forget_loaded();
     if (budget_.exhausted()) break;
@@ -185,25 +185,25 @@ void DeadLetterForwarder::take_turn(DeadLetterTenant& tenant) {
 
 // ---- Sending
 
-bool DeadLetterForwarder::advance(const Turn& turn) {
+Step DeadLetterForwarder::advance(const Turn& turn) {
   DeadLetterScan& scan = turn.scan;
   DeadLetterSource& source = *turn.source;
   while (!scan.reader.loading() && scan.bytes < scan.window) {
     const auto range = next_letters(turn);
     if (!range) {
       scan.reader.forget_loaded();
-      return false;
+      return Step::kDone;
     }
-    if (!sender_.has_room(*source.tenant)) return true;
+    if (!sender_.has_room(*source.tenant)) return Step::kRetryLater;
     MessageRun run;
     const auto found = scan.reader.find(turn.lane.messages, range->sequences, &run);
     if (found == DeadLetterReader::Found::kLoading) {
       load(turn, *range);
-      return false;
+      return Step::kDone;
     }
     budget_.spend(kLetterWork);
     if (found == DeadLetterReader::Found::kMissing) discard_unreadable(turn, *range);
-    if (found == DeadLetterReader::Found::kMissing || forward(turn, *range, run)) {
+    if (found == DeadLetterReader::Found::kMissing || forward(turn, *range, run) == Step::kDone) {
       scan.attempt.reset();
       if (turn.is_retry) {
         source.holds.pass(range->first_number);
@@ -211,9 +211,9 @@ bool DeadLetterForwarder::advance(const Turn& turn) {
         source.next = range->first_number + 1;
       }
     }
-    if (budget_.exhausted()) return true;
+    if (budget_.exhausted()) return Step::kRetryLater;
   }
-  return false;
+  return Step::kDone;
 }
 
 std::optional<DeadLetters::Range> DeadLetterForwarder::next_letters(const Turn& turn) {
@@ -237,13 +237,13 @@ std::optional<DeadLetters::Range> DeadLetterForwarder::next_letters(const Turn& 
   }
 }
 
-bool DeadLetterForwarder::forward(const Turn& turn, const DeadLetters::Range& range,
+Step DeadLetterForwarder::forward(const Turn& turn, const DeadLetters::Range& range,
                                   const MessageRun& run) {
-  if (!rewrite(turn, range, run)) return false;
+  if (rewrite(turn, range, run) == Step::kRetryLater) return Step::kRetryLater;
   const std::vector<DeadLetterTarget>& targets = rewritten_.targets;
   if (targets.empty()) {
     drop_unroutable(turn, range);
-    return true;
+    return Step::kDone;
   }
   DeadLetterScan& scan = turn.scan;
   if (!scan.attempt) {
@@ -261,7 +261,7 @@ bool DeadLetterForwarder::forward(const Turn& turn, const DeadLetters::Range& ra
     if (copies == kCopiesPerStep || scan.bytes >= scan.window ||
         !sender_.has_room(*turn.source->tenant)) {
       scan.next_target = target->queue;
-      return false;
+      return Step::kRetryLater;
     }
     budget_.spend(kTargetCheckWork);
     if (const auto to = recipient(turn, *target, range.first_number)) {
@@ -274,15 +274,15 @@ bool DeadLetterForwarder::forward(const Turn& turn, const DeadLetters::Range& ra
     }
   }
   end_part(turn.lane, *turn.source, *scan.attempt);
-  return true;
+  return Step::kDone;
 }
 
-bool DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& range,
+Step DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& range,
                                   const MessageRun& run) {
   const std::uint32_t number = run.batch->header_number(run.begin);
   if (rewritten_.batch == run.batch && rewritten_.header_number == number &&
       rewritten_.reason == range.reason && rewritten_.time_ms == range.time_ms) {
-    return true;
+    return Step::kDone;
   }
   rewritten_ = {run.batch, number, range.reason, range.time_ms};
   const Lane& lane = turn.lane;
@@ -290,7 +290,7 @@ bool DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& ra
   const std::string_view bytes = run.batch->header(run.begin);
   const auto& to = lane.queue_settings().dead_letters;
   if (to == nullptr || !header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-    return true;
+    return Step::kDone;
   }
   add_death({lane.queue_name(), lane.queue_settings().public_id, range.reason, range.time_ms},
             header);
@@ -302,17 +302,17 @@ bool DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& ra
   header.set_mandatory(false);
   RouteWalk& walk = turn.source->tenant->walk;
   if (turn.suspended != range.first_number) walk.abandon();
-  const auto routed = transport_->route(to->vhost, header, walk, budget_, rewritten_.targets);
+  const Step routed = transport_->route(to->vhost, header, walk, budget_, rewritten_.targets,
+                                        rewritten_.min_catalog_index);
   // Charge the budget after routing. Otherwise, a large header could exhaust it every time before
   // routing made any progress.
   budget_.spend(kDeathWork + 2 * RoutingBudget::header_work(bytes.size()));
-  if (!routed) {
+  if (routed == Step::kRetryLater) {
     rewritten_ = {};
     turn.source->tenant->suspended =
         DeadLetterTenant::Suspended{turn.source, turn.is_retry, range.first_number};
-    return false;
+    return Step::kRetryLater;
   }
-  rewritten_.min_catalog_index = *routed;
   const auto cycles = [&](const DeadLetterTarget& target) {
     return would_cycle(header, target.public_id());
   };
@@ -324,7 +324,7 @@ bool DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& ra
     header.mutable_properties()->set_delay_ms(delay_ms);
     rewritten_.delayed_header = header.SerializeAsString();
   }
-  return true;
+  return Step::kDone;
 }
 
 std::optional<DeadLetterTarget> DeadLetterForwarder::recipient(const Turn& turn,

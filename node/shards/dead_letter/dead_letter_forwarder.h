@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/base/loop_time.h"
+#include "common/base/step.h"
 #include "common/process/logging.h"
 #include "common/routing/routing_budget.h"
 #include "node/base/memory_budget.h"
@@ -101,16 +102,16 @@ class DeadLetterForwarder final : public DeadLetterListener {
   bool may_run(const DeadLetterTenant& tenant) const;
   bool has_retries(DeadLetterSource& source);
   void take_turn(DeadLetterTenant& tenant);
-  /// Forwards dead letters until a limit is reached. Returns true if the scan needs another turn,
-  /// and false if it waits for a confirm, a disk read or more dead letters.
-  bool advance(const Turn& turn);
+  /// Forwards dead letters until a limit is reached. Returns kRetryLater if the scan needs another
+  /// turn, and kDone if it waits for a confirm, a disk read or more dead letters.
+  Step advance(const Turn& turn);
   std::optional<DeadLetters::Range> next_letters(const Turn& turn);
-  /// Sends the first dead letter of `range` to its targets. Returns false if the work budget or a
-  /// send window ran out first. The next call then continues with the remaining targets.
-  bool forward(const Turn& turn, const DeadLetters::Range& range, const MessageRun& run);
+  /// Sends the first dead letter of `range` to its targets. Returns kRetryLater if the work budget
+  /// or a send window ran out first. The next call then continues with the remaining targets.
+  Step forward(const Turn& turn, const DeadLetters::Range& range, const MessageRun& run);
   /// Adds the x-death header and routes the message, storing the results in `rewritten_`. Returns
-  /// false if the work budget ran out.
-  bool rewrite(const Turn& turn, const DeadLetters::Range& range, const MessageRun& run);
+  /// kRetryLater if the work budget ran out.
+  Step rewrite(const Turn& turn, const DeadLetters::Range& range, const MessageRun& run);
   /// Returns the queue that should receive dead letter `number` for `target`, or nullopt if the
   /// dead letter must wait. After a resize, returns the sealed partition until it refuses, because
   /// only that partition can recognize a resend of a dead letter that it has stored.

@@ -124,14 +124,15 @@ DeadLetterLinks::DeadLetterLinks(Options options, const CatalogState& catalog,
 
 DeadLetterLinks::~DeadLetterLinks() = default;
 
-std::optional<CatalogIndex> DeadLetterLinks::route(std::string_view vhost,
-                                                   const v1::MessageHeader& header, RouteWalk& walk,
-                                                   RoutingBudget& budget,
-                                                   std::vector<DeadLetterTarget>& targets) {
+Step DeadLetterLinks::route(std::string_view vhost, const v1::MessageHeader& header,
+                            RouteWalk& walk, RoutingBudget& budget,
+                            std::vector<DeadLetterTarget>& targets, CatalogIndex& version) {
   targets.clear();
+  version = catalog_.index();
   const v1::ExchangeDefinition* exchange = catalog_.find_exchange(vhost, header.exchange());
-  if (exchange == nullptr) return catalog_.index();
-  if (!exchanges_.match(*exchange, RoutedMessage::of(header), walk, budget)) return std::nullopt;
+  if (exchange == nullptr) return Step::kDone;
+  if (exchanges_.match(*exchange, RoutedMessage::of(header), walk, budget) == Step::kRetryLater)
+    return Step::kRetryLater;
   std::string serialized;
   std::optional<MessageKeys> keys;
   for (const auto& [id, delayed] : walk.destinations()) {
@@ -150,7 +151,7 @@ std::optional<CatalogIndex> DeadLetterLinks::route(std::string_view vhost,
   if (keys)
     budget.spend(RoutingBudget::header_work(serialized.size()) + kPartitionWork * targets.size());
   if (catalog_.partition_count() > 0) std::ranges::sort(targets, {}, &DeadLetterTarget::queue);
-  return catalog_.index();
+  return Step::kDone;
 }
 
 const std::string& DeadLetterLinks::leader_of(ShardId shard) const {

@@ -9,6 +9,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/random.h"
+#include "common/base/step.h"
 #include "common/catalog/catalog_state.h"
 #include "common/process/logging.h"
 #include "common/routing/compiled_exchanges.h"
@@ -38,9 +39,9 @@ class DeadLetterLinks final : public DeadLetterTransport {
                   LinkConnector connect, Random& random, Logger& log);
   ~DeadLetterLinks() override;
 
-  std::optional<CatalogIndex> route(std::string_view vhost, const v1::MessageHeader& header,
-                                    RouteWalk& walk, RoutingBudget& budget,
-                                    std::vector<DeadLetterTarget>& targets) override;
+  Step route(std::string_view vhost, const v1::MessageHeader& header, RouteWalk& walk,
+             RoutingBudget& budget, std::vector<DeadLetterTarget>& targets,
+             CatalogIndex& version) override;
   bool routes_are_current() const override { return options_.catalog_is_current(); }
   QueueId next_queue_id() const override { return QueueId(catalog_.next_queue_id()); }
   bool reachable(ShardId shard) override;

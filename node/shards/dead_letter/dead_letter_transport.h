@@ -8,6 +8,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/ids.h"
+#include "common/base/step.h"
 #include "common/routing/compiled_exchanges.h"
 #include "segue/v1/peer.pb.h"
 #include "segue/v1/types.pb.h"
@@ -40,13 +41,14 @@ class DeadLetterTransport {
   virtual ~DeadLetterTransport() = default;
 
   /// Fills `targets` with the message's destination queues, in ascending order of id. `targets`
-  /// ends up empty if the exchange does not exist. Returns the catalog version used for routing.
+  /// ends up empty if the exchange does not exist. Sets `version` to the catalog version used for
+  /// routing.
   ///
-  /// Returns nullopt if `budget` ran out first. A later call with the same header and `walk` then
-  /// continues.
-  virtual std::optional<CatalogIndex> route(std::string_view vhost, const v1::MessageHeader& header,
-                                            RouteWalk& walk, RoutingBudget& budget,
-                                            std::vector<DeadLetterTarget>& targets) = 0;
+  /// Returns kRetryLater if `budget` ran out first. A later call with the same header and `walk`
+  /// then continues.
+  virtual Step route(std::string_view vhost, const v1::MessageHeader& header, RouteWalk& walk,
+                     RoutingBudget& budget, std::vector<DeadLetterTarget>& targets,
+                     CatalogIndex& version) = 0;
   /// Returns false while the catalog leader is unreachable, because route() may miss new bindings.
   virtual bool routes_are_current() const { return true; }
   /// Returns an id greater than that of every queue and partition that route() has returned so far.

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/loop_time.h"
+#include "common/base/step.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/queue_table.h"
 #include "node/shards/delivery/delivery_frame.h"
@@ -49,22 +50,22 @@ class Delivery {
     std::uint64_t bytes = 0;  // estimated size of the frame, including headers
   };
 
-  /// Serves one queue. Returns true if more could be delivered immediately.
-  bool serve(Queue& queue);
+  /// Serves one queue. Returns kRetryLater if more could be delivered immediately.
+  Step serve(Queue& queue);
   /// Returns how many messages one consumer gets before the round-robin moves on.
   std::uint64_t slice_for(Queue& queue) const;
-  /// Serves the lanes in turn, as far as has_room() allows. Returns false if nothing more is
+  /// Serves the lanes in turn, as far as has_room() allows. Returns kDone if nothing more is
   /// deliverable now.
-  bool serve_lanes(Queue& queue);
+  Step serve_lanes(Queue& queue);
   /// Gives the next consumer its round-robin turn. Returns false if nothing is deliverable now.
   bool serve_slice(Queue& queue, const Queue::Turn& turn);
   /// Like serve_slice(), but first serves the consumers whose message groups have messages waiting.
   bool serve_groups(Queue& queue, const Queue::Turn& turn);
   bool serve_group_slice(Queue& queue, const Queue::Turn& turn, Consumer& consumer);
-  /// Gives each consumer of a stream one turn. Returns false if nothing more is deliverable now.
-  bool serve_stream(Queue& stream);
-  /// Returns true if the consumer has used up its share of `limit` messages.
-  bool serve_reader(Queue& stream, Consumer& consumer, std::uint64_t limit);
+  /// Gives each consumer of a stream one turn. Returns kDone if nothing more is deliverable now.
+  Step serve_stream(Queue& stream);
+  /// Returns kRetryLater if the consumer has used up its share of `limit` messages.
+  Step serve_reader(Queue& stream, Consumer& consumer, std::uint64_t limit);
   /// Returns the most messages that the next slice may have.
   std::uint32_t slice_limit(const Queue::Turn& turn) const;
   /// Prepares the lane's next deliveries.

@@ -42,13 +42,13 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
       (clock_.now + kRecentGetTime).time_since_epoch() / std::chrono::seconds(1);
   queues_.make_readers(queue).gets.push_back(
       {peer, request_id, get.consumer(), get.no_ack(), get.session()});
-  if (!serve(queue) && queues_.scans().exhausted()) queues_.wake(queue);
+  if (serve(queue) == Step::kRetryLater && queues_.scans().exhausted()) queues_.wake(queue);
 }
 
-bool QueueGets::serve(Queue& queue) {
+Step QueueGets::serve(Queue& queue) {
   if (queue.pending_requeues > 0 || queue.awaits_index() ||
       subscriptions_.awaits_group_owners(queue))
-    return false;
+    return Step::kRetryLater;
   for (std::size_t passes = 0; queue.readers && !queue.readers->gets.empty();) {
     const WaitingGet get = queue.readers->gets.front();
     // The peer may have disconnected or closed the session while the get was pending.
@@ -65,7 +65,7 @@ bool QueueGets::serve(Queue& queue) {
       if (next.wait == LaneMessages::Wait::kWatermark)
         shards_.of(lane).leader.propose_watermark(lane);
       if (next.wait != LaneMessages::Wait::kNothing && next.wait != LaneMessages::Wait::kEmpty)
-        return false;
+        return Step::kRetryLater;
       queue.count_turn(lane, next.run.count);
       rates_.charge(queue, next.run.count, get.peer);
       deliver(get, *consumer, lane, next.run);
@@ -74,7 +74,7 @@ bool QueueGets::serve(Queue& queue) {
     queue.readers->gets.pop_front();
   }
   queue.drop_readers_if_unused();
-  return true;
+  return Step::kDone;
 }
 
 LaneMessages::Next QueueGets::next(Lane& lane, Consumer& consumer) {

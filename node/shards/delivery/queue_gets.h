@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/base/step.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/queue_table.h"
 #include "node/shards/delivery/delivery_rates.h"
@@ -30,9 +31,9 @@ class QueueGets {
         group_reader_(shards, queues.scans()) {}
 
   void on_get(PeerId peer, std::uint64_t request_id, Queue& queue, const v1::QueueGet& get);
-  /// Replies to as many pending gets as possible. Returns false if delivery must first wait for a
-  /// disk read, a log commit or a requeue in progress.
-  bool serve(Queue& queue);
+  /// Replies to as many pending gets as possible. Returns kRetryLater if delivery must first wait
+  /// for a disk read, a log commit or a requeue in progress.
+  Step serve(Queue& queue);
   /// Fails the pending gets of a queue that is being deleted.
   void end_gets_of(Queue& queue);
 

@@ -72,9 +72,9 @@ void SettleHandler::on_settle(PeerId peer, const v1::PeerSettle& settle) {
   }
   work.delivered = consumer->next_number() - 1;
   std::size_t initial_budget = kImmediateSettleRanges;
-  if (consumer->tasks().empty() && advance(*consumer, work, initial_budget)) {
-    return work.evicts ? subscriptions_.evict(*consumer, work.error)
-                       : subscriptions_.after_change(*consumer);
+  if (consumer->tasks().empty() && advance(*consumer, work, initial_budget) == Step::kDone) {
+    if (work.evicts) return subscriptions_.evict(*consumer, work.error);
+    return subscriptions_.after_change(*consumer);
   }
   const std::size_t ranges = std::max<std::size_t>(work.tags.size(), 1);
   backlog_ += ranges;
@@ -84,24 +84,23 @@ void SettleHandler::on_settle(PeerId peer, const v1::PeerSettle& settle) {
       *consumer, [this, consumer, remainder, ranges, begun = false](std::size_t& budget) mutable {
         if (!std::exchange(begun, true) && (waiting_[consumer] -= ranges) == 0)
           waiting_.erase(consumer);
-        if (!advance(*consumer, *remainder, budget)) return false;
+        if (advance(*consumer, *remainder, budget) == Step::kRetryLater) return Step::kRetryLater;
         backlog_ -= ranges;
         if (remainder->evicts) subscriptions_.evict(*consumer, remainder->error);
-        return true;
+        return Step::kDone;
       });
 }
 
-bool SettleHandler::advance(Consumer& consumer, Work& work, std::size_t& budget) {
+Step SettleHandler::advance(Consumer& consumer, Work& work, std::size_t& budget) {
   for (; work.next < work.tags.size() && !work.evicts; ++work.next) {
-    if (budget > 0 && settle_next(consumer, work, budget)) continue;
-    if (work.confirm_id == 0 || !work.sync) return false;
-    work.shard->settler.sync_removals();
-    return false;
+    if (budget > 0 && settle_next(consumer, work, budget) == Step::kDone) continue;
+    if (work.confirm_id != 0 && work.sync) work.shard->settler.sync_removals();
+    return Step::kRetryLater;
   }
   subscriptions_.end_requeue(work.paused);
   if (consumer.stream() != nullptr) store_position(consumer, work);
   reply(work);
-  return true;
+  return Step::kDone;
 }
 
 void SettleHandler::store_position(const Consumer& consumer, Work& work) {
@@ -120,14 +119,14 @@ void SettleHandler::store_position(const Consumer& consumer, Work& work) {
   work.shard->leader.store_position(*stream, cursor.terms.reader(), cursor.stored);
 }
 
-bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& budget) {
+Step SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& budget) {
   const Tags& tags = work.tags[work.next];
   const NumberRange numbers = tags.numbers;
   const auto refuse = [&](const std::string& reason) {
-    if (!work.error.empty()) return true;
+    if (!work.error.empty()) return Step::kDone;
     work.error = fmt::format("cannot settle delivery {} of consumer {}: {}",
                              range_text(numbers.first, numbers.last), consumer.number(), reason);
-    return true;
+    return Step::kDone;
   };
   if (tags.outcome < v1::OUTCOME_ACK || tags.outcome > v1::OUTCOME_EXTEND) {
     return refuse(fmt::format("unknown outcome {}", static_cast<int>(tags.outcome)));
@@ -136,7 +135,8 @@ bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& bud
     return refuse(fmt::format("the delay exceeds {} milliseconds", kMaxExpirationMs));
   }
   if (numbers.first == 0 || numbers.first > numbers.last) return refuse("invalid tag range");
-  if (consumer.queue_gone()) return numbers.last <= work.delivered || refuse("unknown tag");
+  if (consumer.queue_gone())
+    return numbers.last <= work.delivered ? Step::kDone : refuse("unknown tag");
   if (numbers.first > work.delivered) return refuse("unknown or already settled");
   const NumberRange known{numbers.first, std::min(numbers.last, work.delivered)};
   if (tags.outcome == v1::OUTCOME_RELEASE && tags.unseen)
@@ -144,13 +144,13 @@ bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& bud
   subscriptions_.on_received(consumer, known.last);
   const bool extends = tags.outcome == v1::OUTCOME_EXTEND;
   if (extends) {
-    if (!extend(consumer, known, work, budget)) return false;
+    if (extend(consumer, known, work, budget) == Step::kRetryLater) return Step::kRetryLater;
   } else {
     take(consumer, known, work, budget);
-    if (budget == 0) return false;
+    if (budget == 0) return Step::kRetryLater;
   }
   const std::uint64_t settled = std::exchange(work.settled, 0);
-  if (settled == numbers.count()) return true;
+  if (settled == numbers.count()) return Step::kDone;
   return refuse(settled == 0
                     ? "unknown or already settled"
                     : fmt::format("{} only {} of them; the others are unknown or already settled",
@@ -189,7 +189,7 @@ void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, st
       lane->display_name());
 }
 
-bool SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work,
+Step SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work,
                            std::size_t& budget) {
   const NumberRange remainder{std::max(numbers.first, work.extended + 1), numbers.last};
   const std::vector<Unacked::Numbered> parts = consumer.unacked().find(remainder, budget);
@@ -202,7 +202,7 @@ bool SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work,
   const bool all = parts.size() < budget || work.extended == numbers.last;
   budget -= std::max<std::size_t>(parts.size(), 1);
   if (all) work.extended = 0;
-  return all;
+  return all ? Step::kDone : Step::kRetryLater;
 }
 
 void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& work) {

@@ -4,6 +4,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "common/base/step.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/queue_table.h"
 #include "node/shards/delivery/subscriptions.h"
@@ -56,14 +57,14 @@ class SettleHandler {
   };
 
   /// Processes the settle request `work` until it is finished or `budget` runs out. If it is
-  /// finished, schedules the reply and returns true.
-  bool advance(Consumer& consumer, Work& work, std::size_t& budget);
-  /// Settles the delivery tags in `work.tags[work.next]`. Returns false if `budget` ran out first.
-  bool settle_next(Consumer& consumer, Work& work, std::size_t& budget);
+  /// finished, schedules the reply and returns kDone.
+  Step advance(Consumer& consumer, Work& work, std::size_t& budget);
+  /// Settles the delivery tags in `work.tags[work.next]`, as far as `budget` allows.
+  Step settle_next(Consumer& consumer, Work& work, std::size_t& budget);
   void take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget);
   /// Gives the consumer more time to acknowledge the delivery tags in `numbers`. `budget` limits
-  /// how many ranges of tags one call handles. Returns false if another call is needed.
-  bool extend(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget);
+  /// how many ranges of tags one call handles.
+  Step extend(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget);
   void settle_runs(const std::vector<Unacked::Run>& runs, Work& work);
   /// Stores the position of a named reader of a stream.
   void store_position(const Consumer& consumer, Work& work);

@@ -9,12 +9,13 @@ namespace segue::node {
 
 namespace {
 
-/// Continues the binary search for the cursor's start time. Returns false if it waits for the disk.
-bool find_start(StreamCache& cache, const Queue& stream, StreamCursor& cursor) {
+/// Continues the binary search for the cursor's start time. Returns kRetryLater if it waits for the
+/// disk.
+Step find_start(StreamCache& cache, const Queue& stream, StreamCursor& cursor) {
   for (Sequence& end = *cursor.search_end; cursor.next < end;) {
     const Sequence middle = cursor.next.next((end.value - cursor.next.value) / 2);
     const std::optional<MessageRun> run = cache.find(stream, middle, StreamCache::Access::kRandom);
-    if (!run) return false;
+    if (!run) return Step::kRetryLater;
     if (run->count == 0 || run->arrived_ms >= cursor.terms.time_ms()) {
       end = middle;
     } else {
@@ -22,7 +23,7 @@ bool find_start(StreamCache& cache, const Queue& stream, StreamCursor& cursor) {
     }
   }
   cursor.search_end.reset();
-  return true;
+  return Step::kDone;
 }
 
 /// Returns a cursor at the start that `terms` specify.
@@ -58,7 +59,7 @@ StreamRead read_stream(StreamCache& cache, const Queue& stream, StreamCursor& cu
   const LaneMessages& messages = stream.messages;
   cursor.next =
       std::max(cursor.next, messages.ready() > 0 ? messages.cursor() : messages.window().end());
-  if (cursor.search_end && !find_start(cache, stream, cursor)) return {};
+  if (cursor.search_end && find_start(cache, stream, cursor) == Step::kRetryLater) return {};
   std::optional<MessageRun> run = cache.find(stream, cursor.next, StreamCache::Access::kSequential);
   if (!run || run->count == 0) return {};
   run->count = std::min(run->count, limit);

@@ -57,7 +57,7 @@ std::vector<LastValueIndexer::HeldRequest> LastValueIndexer::end_iteration() {
     queue->last_values->is_scheduled = false;
     if (queue->awaits_index()) {
       rebuild(*queue, budget);
-    } else if (!queue->last_values->prune(budget)) {
+    } else if (queue->last_values->prune(budget) == Step::kRetryLater) {
       queues_.note_index_work(*queue);
     }
   }

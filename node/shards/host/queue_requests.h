@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/base/step.h"
 #include "node/base/incremental_task_queue.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/policy_source.h"
@@ -53,7 +54,7 @@ class QueueRequests {
  private:
   struct Purge;
   void purge(PeerId peer, std::uint64_t request_id, Queue& queue);
-  bool advance_purge(Purge& purge, std::size_t& budget);
+  Step advance_purge(Purge& purge, std::size_t& budget);
   void cancel_delayed(PeerId peer, const v1::QueueRequest& request, Queue& queue);
   void remove_message(PeerId peer, const v1::QueueRequest& request, Queue& queue);
   void change_position(PeerId peer, const v1::QueueRequest& request, Queue& queue);

@@ -6,6 +6,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/status.h"
+#include "common/base/step.h"
 #include "node/shards/log/shard_commands.h"
 #include "node/shards/shard_log.h"
 #include "segue/v1/shard_handover.pb.h"
@@ -46,9 +47,9 @@ class ShardHost {
   virtual Status append(const storage::ReplayedRecord& entry) = 0;
 
   /// Does one step of the work that lead() or ReplicaHost::resume() would otherwise do at once.
-  /// Returns true if none is left. Otherwise call again in the next loop iteration, which follows
+  /// Returns kDone if none is left. Otherwise call again in the next loop iteration, which follows
   /// without a wait. Requires a following shard.
-  virtual bool prepare_to_serve(ShardId shard, const v1::ShardHandover* handover) = 0;
+  virtual Step prepare_to_serve(ShardId shard, const v1::ShardHandover* handover) = 0;
   /// Makes a follower serve at once: after recovery, after a move, or to lift its own seal. Logs an
   /// EpochStartCommand if the shard is sealed or the placement `epoch` is new.
   ///

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "common/base/step.h"
 #include "node/base/incremental_task_queue.h"
 #include "node/queues/policy_source.h"
 #include "node/shards/dead_letter/dead_letter_forwarder.h"
@@ -53,7 +54,7 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
   Status open(const storage::RecoveredShard& recovered) override;
   void close(ShardId id) override;
   Status append(const storage::ReplayedRecord& entry) override;
-  bool prepare_to_serve(ShardId id, const v1::ShardHandover* handover) override;
+  Step prepare_to_serve(ShardId id, const v1::ShardHandover* handover) override;
   Status lead(ShardId id, std::uint64_t epoch, const v1::ShardHandover* handover) override;
   void begin_export(ShardId id, EntryListener listener) override;
   void end_export(ShardId id) override;

@@ -80,7 +80,7 @@ void Checkpointer::step() {
       current_->requested = requested;
     }
   }
-  if (current_ && !current_->writing && save_backoffs()) {
+  if (current_ && !current_->writing && save_backoffs() == Step::kDone) {
     auto& stores = current_->stores;
     while (!stores.empty()) {
       const Lane* lane = queues_.find_any(stores.back().first);
@@ -125,7 +125,7 @@ void Checkpointer::begin(ShardStateMachine& shard) {
 
 // A backoff may be newer than the rest of the checkpoint. That is harmless, because each replayed
 // command replaces the backoffs of its messages.
-bool Checkpointer::save_backoffs() {
+Step Checkpointer::save_backoffs() {
   auto& unsaved = current_->unsaved_backoffs;
   v1::ShardState part;
   for (std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
@@ -141,7 +141,7 @@ bool Checkpointer::save_backoffs() {
     if (lane == nullptr || range.first == 0) unsaved.pop_back();
   }
   part.AppendToString(&current_->backoffs);
-  return unsaved.empty();
+  return unsaved.empty() ? Step::kDone : Step::kRetryLater;
 }
 
 void Checkpointer::write() {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/base/loop_time.h"
+#include "common/base/step.h"
 #include "common/process/logging.h"
 #include "node/shards/admission_control.h"
 #include "node/shards/paging/queue_flusher.h"
@@ -84,8 +85,8 @@ class Checkpointer {
 
   void add_changed_shards();
   void begin(ShardStateMachine& shard);
-  /// Saves some more retry backoffs. Returns true once all are saved.
-  bool save_backoffs();
+  /// Saves some more retry backoffs. Returns kDone once all are saved.
+  Step save_backoffs();
   void write();
   void finished(ShardId shard, LogIndex applied, const Status& status);
 

@@ -23,9 +23,9 @@ void Spiller::end_iteration() {
   spill();
 }
 
-bool Spiller::spill_replayed() {
+Step Spiller::spill_replayed() {
   if (!spills_replayed_) {
-    if (memory_.used() <= memory_.shares().replay_spill_watermark(unspillable_)) return false;
+    if (memory_.used() <= memory_.shares().replay_spill_watermark(unspillable_)) return Step::kDone;
     for (Lane* lane : queues_.in_memory()) {
       const MessageWindow& window = lane->messages.window();
       if (window.has_unstored()) flusher_.request_flush(*lane, window.applied_through());
@@ -36,7 +36,7 @@ bool Spiller::spill_replayed() {
   flusher_.step();
   spills_replayed_ = flusher_.bytes_in_flight() > 0;
   unspillable_ = memory_.used();
-  return spills_replayed_;
+  return spills_replayed_ ? Step::kRetryLater : Step::kDone;
 }
 
 std::vector<Lane*> Spiller::largest() const {

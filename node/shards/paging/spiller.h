@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/base/loop_time.h"
+#include "common/base/step.h"
 #include "node/base/memory_budget.h"
 #include "node/queues/queue_table.h"
 #include "node/shards/paging/queue_flusher.h"
@@ -28,9 +29,9 @@ class Spiller {
 
   /// Spills if memory use is above the threshold. Call once per loop iteration.
   void end_iteration();
-  /// Writes all messages to disk if WAL replay has filled its share of memory. Returns true while
-  /// those writes are in flight. Call again after each poll of the disk until it returns false.
-  bool spill_replayed();
+  /// Writes all messages to disk if WAL replay has filled its share of memory. Returns kRetryLater
+  /// while those writes are in flight. Call again after each poll of the disk.
+  Step spill_replayed();
   /// Frees the buffers of idle queues, a bounded number of queues per call.
   void on_tick();
   /// Returns the time until a spill postponed by the rate limit may start, or nullopt if none is

@@ -146,7 +146,10 @@ void ApplicationRun::start(const std::string& pattern) {
     start_threads(count, [this] { call(); });
   } else if (pattern == "tasks") {
     start_threads(1, [this] { work(); });
-    start_threads(count, [this] { workload_.rate > 0 ? publish_steadily() : publish(); });
+    start_threads(count, [this] {
+      if (workload_.rate > 0) return publish_steadily();
+      publish();
+    });
   } else if (pattern == "notices") {
     start_threads(1, [this] { listen(); });
     start_threads(count, [this] { notify(); });

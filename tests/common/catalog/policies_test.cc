@@ -37,7 +37,7 @@ std::string names_in(const Policies::Matches& matches) {
 std::string matching(const Policies& policies, const std::string& queue,
                      Target target = Target::kClassicQueue, const std::string& vhost = "/") {
   Policies::Matches matches;
-  EXPECT_TRUE(policies.match(target, vhost, queue, matches));
+  policies.match(target, vhost, queue, matches);
   return names_in(matches);
 }
 
@@ -103,13 +103,13 @@ TEST(Policies, APausedSearchContinuesUnlessThePoliciesChange) {
   policies.set(policy("last", ".", 0, "k", 1));
   Policies::Matches matches;
   const auto search = [&] {
-    return policies.match(Target::kClassicQueue, "/", std::string(255, 'a'), matches,
-                          [] { return true; });
+    return policies.match_some(Target::kClassicQueue, "/", std::string(255, 'a'), matches,
+                               [] { return true; });
   };
-  EXPECT_FALSE(search());
+  EXPECT_EQ(search(), Step::kRetryLater);
   policies.set(policy("first", ".", 2, "other", 1));
   int pauses = 0;
-  while (!search()) ++pauses;
+  while (search() == Step::kRetryLater) ++pauses;
   EXPECT_EQ(pauses, 5);
   EXPECT_EQ(names_in(matches), "first last");
 }

@@ -82,8 +82,8 @@ class Topology {
     apply(change);
   }
 
-  /// Routes for one loop iteration. Returns true if the walk has finished.
-  bool advance(const std::string& exchange, const std::string& key,
+  /// Routes for one loop iteration.
+  Step advance(const std::string& exchange, const std::string& key,
                const std::vector<std::string>& extra_keys = {}) {
     v1::MessageHeader header;
     header.set_routing_key(key);
@@ -94,7 +94,7 @@ class Topology {
   }
   std::vector<std::uint64_t> match(const std::string& exchange, const std::string& key,
                                    const std::vector<std::string>& extra_keys = {}) {
-    for (iterations_ = 1; !advance(exchange, key, extra_keys);) ++iterations_;
+    for (iterations_ = 1; advance(exchange, key, extra_keys) == Step::kRetryLater;) ++iterations_;
     std::vector<std::uint64_t> ids;
     for (const Destination& to : walk_.destinations()) ids.push_back(to.queue.value);
     return ids;
@@ -309,11 +309,11 @@ TEST(CompiledExchanges, ContinueAWalkAfterTheCatalogHasChanged) {
   for (int i = 0; i <= kLength; ++i) topology.exchange(std::to_string(i), "direct");
   for (int i = 0; i < kLength; ++i) topology.lead(std::to_string(i), std::to_string(i + 1), "k");
   topology.bind(std::to_string(kLength), 1, "k");
-  ASSERT_FALSE(topology.advance("0", "k", keys));
+  ASSERT_EQ(topology.advance("0", "k", keys), Step::kRetryLater);
   topology.reload();
   EXPECT_THAT(topology.match("0", "k", keys), ElementsAre(1));
 
-  ASSERT_FALSE(topology.advance("0", "k", keys));
+  ASSERT_EQ(topology.advance("0", "k", keys), Step::kRetryLater);
   for (int i = 1; i <= kLength; ++i) topology.delete_exchange(std::to_string(i));
   topology.exchange("unrelated", "fanout");
   topology.bind("unrelated", 2, "");

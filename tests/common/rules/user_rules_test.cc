@@ -169,9 +169,9 @@ TEST_F(UserRules, PermissionsAreDeletedWithTheirUserOrVirtualHost) {
   deletion.set_delete_vhost("shop");
   run(deletion);
   EXPECT_EQ(set_permission("ann", ".", ".", ".", "shop").status.code(), Code::kNotFound);
-  for (bool gone = false; !gone;) {
+  for (Step step = Step::kRetryLater; step != Step::kDone;) {
     std::vector<v1::CatalogChange> changes;
-    gone = deletion_step(state_, "shop", 100, changes);
+    step = deletion_step(state_, "shop", 100, changes);
     apply(changes);
   }
   run(vhost);

@@ -51,7 +51,7 @@ struct Model {
   }
 };
 
-struct Step {
+struct RandomStep {
   int kind;
   std::string exchange;
   std::string queue;
@@ -60,7 +60,7 @@ struct Step {
 };
 
 /// Applies `step` to the model. Returns the equivalent operation and whether it should succeed.
-std::pair<v1::CatalogOperation, bool> apply(const Step& step, Model& model) {
+std::pair<v1::CatalogOperation, bool> apply(const RandomStep& step, Model& model) {
   switch (step.kind) {
     case 0: {
       v1::CatalogOperation operation = declare_exchange(step.exchange, "topic");
@@ -146,12 +146,12 @@ void check_equal(const Model& model, const CatalogState& state) {
   RC_ASSERT(bindings == model.bindings);
 }
 
-Step draw_step() {
+RandomStep draw_step() {
   const auto name = [](const char* prefix) {
     return prefix + std::to_string(*rc::gen::inRange(0, 3));
   };
-  return Step{*rc::gen::inRange(0, 6), name("e"), name("q"), name("k"),
-              *rc::gen::arbitrary<bool>()};
+  return RandomStep{*rc::gen::inRange(0, 6), name("e"), name("q"), name("k"),
+                    *rc::gen::arbitrary<bool>()};
 }
 
 RC_GTEST_PROP(CatalogProperty, LeaderMatchesModelAndFollowersMatchLeader, ()) {

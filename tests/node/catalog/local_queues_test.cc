@@ -156,8 +156,8 @@ TEST_F(LocalQueuesTest, OverBudgetOnlyAQueueWithMessagesIsAddedAtOnce) {
   stored_ = 3;
   for (std::uint64_t id = 1; id <= 4; ++id) queue(id);
   EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {3, 5}}));
-  EXPECT_TRUE(queues_.try_catch_up(QueueId(1)));
-  EXPECT_FALSE(queues_.try_catch_up(QueueId(2)));
+  EXPECT_EQ(queues_.try_catch_up(QueueId(1)), Step::kDone);
+  EXPECT_EQ(queues_.try_catch_up(QueueId(2)), Step::kRetryLater);
   queues_.catch_up(QueueId(2));
   EXPECT_EQ(held_[2], 5);
   no_policy();
@@ -175,7 +175,7 @@ TEST_F(LocalQueuesTest, CostlyMatchingDelaysRequestsOnlyBriefly) {
 
   int iterations = 0;
   for (std::uint64_t id = 1; id <= 200; ++id) {
-    for (; !queues_.try_catch_up(QueueId(id)); ++iterations) queues_.step();
+    for (; queues_.try_catch_up(QueueId(id)) == Step::kRetryLater; ++iterations) queues_.step();
   }
   EXPECT_LT(iterations, 10);
   EXPECT_EQ(held_.at(100), 5);

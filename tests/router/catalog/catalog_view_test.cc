@@ -60,7 +60,9 @@ class CatalogViewTest : public ::testing::Test {
   std::shared_ptr<const Route> find_route(const std::string& exchange, const std::string& key) {
     RouteWalk walk;
     RoutingBudget budget;
-    return view.route("/", exchange, {key, properties}, walk, budget);
+    std::shared_ptr<const Route> found;
+    EXPECT_EQ(view.route("/", exchange, {key, properties}, walk, budget, found), Step::kDone);
+    return found;
   }
   std::string route(const std::string& exchange, const std::string& key) {
     const auto found = find_route(exchange, key);

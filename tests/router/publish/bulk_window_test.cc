@@ -58,7 +58,11 @@ TEST_F(BulkWindowTest, APublisherWithSecondsBetweenItsMessagesIsProtected) {
     if (i > 50) {
       EXPECT_LE(window_.of(kBulk), 512u << 10) << i;
     }
-    i % 50 == 0 ? pass({kBulk, kLight}) : pass({kBulk});
+    if (i % 50 == 0) {
+      pass({kBulk, kLight});
+    } else {
+      pass({kBulk});
+    }
   }
 }
 
@@ -71,7 +75,11 @@ TEST_F(BulkWindowTest, ABulkPublisherThatStallsIsNotLight) {
 
 TEST_F(BulkWindowTest, RarePublishesLimitNobody) {
   for (int i = 0; i < 400; ++i) {
-    i % 110 == 0 ? pass({kBulk, kLight}) : pass({kBulk});
+    if (i % 110 == 0) {
+      pass({kBulk, kLight});
+    } else {
+      pass({kBulk});
+    }
     EXPECT_EQ(window_.of(kBulk), BulkWindow::kUnlimited);
   }
 }

@@ -15,7 +15,7 @@ BackgroundJob job(std::string& log, char name, int steps) {
   auto left = std::make_shared<int>(steps);
   return {[&log, name, left] {
             log += name;
-            return --*left == 0;
+            return --*left == 0 ? Step::kDone : Step::kRetryLater;
           },
           [&log, name] { log += static_cast<char>(name - 'a' + 'A'); }};
 }
@@ -47,10 +47,10 @@ TEST(BackgroundThread, OtherJobsOvertakeALongIdleJob) {
   std::atomic<bool> bulk_done{false};
   BackgroundThread thread({});
   // The idle-priority job finishes only after the normal job below has run.
-  thread.post_idle({[&] { return bulk_done.load(); }, {}});
+  thread.post_idle({[&] { return bulk_done ? Step::kDone : Step::kRetryLater; }, {}});
   thread.post({[&] {
                  bulk_done = true;
-                 return true;
+                 return Step::kDone;
                },
                {}});
   thread.stop();
@@ -63,16 +63,17 @@ TEST(BackgroundThread, IdleJobsDoNotStarve) {
   std::atomic<bool> posted = false;
   std::atomic<int> jobs = 0;
   std::atomic<int> jobs_before = -1;
-  thread.post({[&] { return posted.load(); }, {}});
+  thread.post({[&] { return posted ? Step::kDone : Step::kRetryLater; }, {}});
   const auto bulk_step = [&] {
     if (jobs_before < 0) std::this_thread::sleep_for(std::chrono::milliseconds(50));
-    return ++jobs > 0;
+    ++jobs;
+    return Step::kDone;
   };
   for (int i = 0; i < kJobs; ++i) thread.post({bulk_step, {}});
   thread.post_idle({[&, steps = 0]() mutable {
-                      if (++steps < 5) return false;
+                      if (++steps < 5) return Step::kRetryLater;
                       jobs_before = jobs.load();
-                      return true;
+                      return Step::kDone;
                     },
                     {}});
   posted = true;
@@ -99,10 +100,10 @@ TEST(BackgroundThread, UrgentJobsOvertakeALongBulkJob) {
   std::atomic<bool> urgent_done{false};
   BackgroundThread thread({});
   // This job finishes only after the urgent job has run.
-  thread.post({[&] { return urgent_done.load(); }, {}});
+  thread.post({[&] { return urgent_done ? Step::kDone : Step::kRetryLater; }, {}});
   thread.post_urgent({[&] {
                         urgent_done = true;
-                        return true;
+                        return Step::kDone;
                       },
                       {}});
   thread.stop();
@@ -113,7 +114,7 @@ TEST(BackgroundThread, WakesTheReactorAndRunsDoneInPoll) {
   std::atomic<int> wakeups{0};
   bool done = false;
   BackgroundThread thread([&] { ++wakeups; });
-  thread.post({[] { return true; }, [&] { done = true; }});
+  thread.post({[] { return Step::kDone; }, [&] { done = true; }});
   EXPECT_TRUE(eventually([&] { return wakeups > 0; }));
   EXPECT_FALSE(done);
   thread.poll();
@@ -137,7 +138,7 @@ TEST(BackgroundThread, LosesNoWakeupInEitherDirection) {
   int finished = 0;
   BackgroundThread thread([&] { woken = true; });
   for (int i = 1; i <= 1000; ++i) {
-    thread.post({[] { return true; }, [&] { ++finished; }});
+    thread.post({[] { return Step::kDone; }, [&] { ++finished; }});
     ASSERT_TRUE(eventually([&] { return woken.exchange(false); }));
     thread.poll();
     ASSERT_EQ(finished, i);
@@ -147,11 +148,11 @@ TEST(BackgroundThread, LosesNoWakeupInEitherDirection) {
 TEST(BackgroundThread, StopFinishesJobsPostedByCallbacks) {
   int runs = 0;
   BackgroundThread thread({});
-  thread.post({[] { return true; },
+  thread.post({[] { return Step::kDone; },
                [&] {
                  thread.post({[&] {
                                 ++runs;
-                                return true;
+                                return Step::kDone;
                               },
                               [&] { thread.post_done([&] { ++runs; }); }});
                }});
@@ -165,10 +166,14 @@ TEST(BackgroundThread, AbandonEndsAJobBetweenItsStepsAndForgetsTheRest) {
   BackgroundThread thread({});
   thread.post({[&] {
                  begun = true;
-                 return false;  // this job never finishes
+                 return Step::kRetryLater;  // this job never finishes
                },
                {}});
-  thread.post({[&] { return other_ran = true; }, {}});
+  thread.post({[&] {
+                 other_ran = true;
+                 return Step::kDone;
+               },
+               {}});
   EXPECT_TRUE(eventually([&] { return begun.load(); }));
   thread.abandon();
   EXPECT_FALSE(other_ran);

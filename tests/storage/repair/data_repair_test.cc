@@ -283,7 +283,11 @@ TEST(DataRepair, RebuiltCheckpointNeitherLosesNorRedeliversMessages) {
         workload.run(node, 150);
       }
     }
-    files.halted() ? files.crash(random) : files.kill_process();
+    if (files.halted()) {
+      files.crash(random);
+    } else {
+      files.kill_process();
+    }
     std::size_t damaged = 0;
     for (const std::string& path : files.paths()) {
       if (!path.ends_with("/checkpoint")) continue;

@@ -97,7 +97,7 @@ class StoreHarness {
     CheckpointJob job(context_, store_.worker(), store_.snapshot(kShard), applied,
                       std::move(state));
     executor_.poll();
-    while (!job.step()) {
+    while (job.step() == Step::kRetryLater) {
     }
     if (job.status().is_ok()) {
       store_.checkpointed(job.snapshot());

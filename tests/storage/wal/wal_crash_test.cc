@@ -262,7 +262,11 @@ TEST_P(WalCrash, SurvivesRepeatedCrashes) {
         model.crash();
       } else {
         model.run(30);
-        random.below(2) == 0 ? model.kill() : model.crash();
+        if (random.below(2) == 0) {
+          model.kill();
+        } else {
+          model.crash();
+        }
       }
       if (::testing::Test::HasFailure()) return;
     }

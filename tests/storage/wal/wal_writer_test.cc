@@ -445,7 +445,11 @@ TEST(WalWriter, RepeatedRestartsDoNotAccumulateFiles) {
   ASSERT_TRUE(wal.open());
   ASSERT_TRUE(wal.write(WalHarness::record(1, 1)));
   for (int i = 0; i < 20; ++i) {
-    i % 2 == 0 ? wal.kill() : wal.wal.reset();
+    if (i % 2 == 0) {
+      wal.kill();
+    } else {
+      wal.wal.reset();
+    }
     ASSERT_TRUE(wal.open());
     wal.wal->prepare_files();
     ASSERT_EQ(wal.replayed[kOne].size(), 1u);
@@ -534,7 +538,11 @@ TEST(WalWriter, StartsOnADiskWithoutRoomForOneMoreFileAndHeals) {
       EXPECT_TRUE(wal.wal->usage().space_low);
       EXPECT_THAT(wal.wal->usage().space_problem.message(), HasSubstr("no space left"));
       EXPECT_EQ(wal.wal->append(WalHarness::record(1, 4)).code(), Code::kNoSpace);
-      again == 1 ? wal.kill() : wal.wal.reset();
+      if (again == 1) {
+        wal.kill();
+      } else {
+        wal.wal.reset();
+      }
     }
     ASSERT_TRUE(wal.open());
     EXPECT_THAT(wal.wal->pinning(), ElementsAre(kOne));

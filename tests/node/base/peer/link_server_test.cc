@@ -26,7 +26,7 @@ class Handler final : public PeerHandler {
   std::vector<v1::PeerFrame> frames;
   std::vector<std::string> bodies;
   PeerId last;
-  bool prepared = true;
+  Step prepared = Step::kDone;
   std::function<Status()> on_frame = [] { return Status::ok(); };
 
   void on_peer_up(PeerId peer, const PeerIdentity& identity) override {
@@ -36,7 +36,7 @@ class Handler final : public PeerHandler {
   void on_peer_lost(PeerId, const PeerIdentity& identity) override {
     events.push_back("lost " + identity.id);
   }
-  bool prepare(const v1::PeerFrame&) override { return prepared; }
+  Step prepare(const v1::PeerFrame&) override { return prepared; }
   Status on_peer_frame(PeerId, v1::PeerFrame& frame, SharedBytes body) override {
     frames.push_back(frame);
     bodies.emplace_back(body.view());
@@ -374,11 +374,11 @@ TEST_F(LinkServerTest, FramesWaitInOrderForTheCatalog) {
 TEST_F(LinkServerTest, FramesWaitInOrderUntilTheHandlerIsPrepared) {
   Router router(network_, hello(), 1);
   bring_up(router);
-  handler_.prepared = false;
+  handler_.prepared = Step::kRetryLater;
   router.link.send(publishes(1, 0), {}, clock_.now());
   run(router);
   EXPECT_TRUE(server_->set_catalog({}, clock_.now()));
-  handler_.prepared = true;
+  handler_.prepared = Step::kDone;
   router.link.send(publishes(2, 0), {}, clock_.now());
   run(router);
   EXPECT_TRUE(handler_.frames.empty());

@@ -88,7 +88,7 @@ struct ModelShard final : ShardHost, storage::ShardCopies {
     log(std::string(record.command.view()));
     return {};
   }
-  bool prepare_to_serve(ShardId, const v1::ShardHandover*) override { return true; }
+  Step prepare_to_serve(ShardId, const v1::ShardHandover*) override { return Step::kDone; }
   Status lead(ShardId, std::uint64_t epoch, const v1::ShardHandover* handover) override {
     if (!identity) identity.emplace();
     state->serving = true;
@@ -155,8 +155,10 @@ struct ModelShard final : ShardHost, storage::ShardCopies {
       left -= size;
       const storage::SnapshotChunk chunk{SharedBytes::from(std::string(size, 'c')), last ? 2u : 1u,
                                          left, last, last};
-      shard.pending_.push_back(
-          [=, this] { shard.read_failure ? done(chunk) : done(shard.read_failure); });
+      shard.pending_.push_back([=, this] {
+        if (shard.read_failure) return done(chunk);
+        done(shard.read_failure);
+      });
     }
     void read_log(LogIndex after, std::size_t, std::function<void(Result<Records>)> done) override {
       ++shard.wal_reads;

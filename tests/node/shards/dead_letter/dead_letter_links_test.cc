@@ -106,7 +106,9 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
     std::vector<DeadLetterTarget> targets;
     RouteWalk walk;
     RoutingBudget budget;
-    EXPECT_EQ(links_->route("/", header, walk, budget, targets), catalog_.index());
+    CatalogIndex version;
+    EXPECT_EQ(links_->route("/", header, walk, budget, targets, version), Step::kDone);
+    EXPECT_EQ(version, catalog_.index());
     return targets;
   }
 

@@ -321,12 +321,12 @@ class DeadLetterWorld {
      public:
       Transport(DeadLetterWorld& world, Node& node) : world_(world), node_(node) {}
 
-      std::optional<CatalogIndex> route(std::string_view, const v1::MessageHeader& header,
-                                        RouteWalk&, RoutingBudget& budget,
-                                        std::vector<DeadLetterTarget>& targets) override {
+      Step route(std::string_view, const v1::MessageHeader& header, RouteWalk&,
+                 RoutingBudget& budget, std::vector<DeadLetterTarget>& targets,
+                 CatalogIndex& version) override {
         if (world_.expensive.contains(header.routing_key())) {
           while (!budget.exhausted()) budget.spend(1000);
-          if (++steps_ % kExpensiveSteps != 0) return std::nullopt;
+          if (++steps_ % kExpensiveSteps != 0) return Step::kRetryLater;
         }
         targets.clear();
         for (const std::uint64_t id : world_.routes_[header.exchange() + header.routing_key()]) {
@@ -335,7 +335,8 @@ class DeadLetterWorld {
           const auto shard = static_cast<std::uint16_t>(found->second.shard());
           targets.push_back({QueueId{id}, ShardId{shard}});
         }
-        return CatalogIndex();
+        version = CatalogIndex();
+        return Step::kDone;
       }
       bool reachable(ShardId shard) override { return world_.wire(node_, shard.value).up; }
       void publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,

@@ -124,7 +124,11 @@ TEST_F(Retries, BackoffAfterConsumerLossSurvivesRestart) {
   EXPECT_EQ(status(1).ready(), 0u);
   // Recover first from the log, then from successive checkpoints.
   for (int incarnation = 0; incarnation < 4; ++incarnation) {
-    incarnation == 0 ? open() : reopen();
+    if (incarnation == 0) {
+      open();
+    } else {
+      reopen();
+    }
     run_until_idle();
     EXPECT_EQ(status(1).delayed(), 2u);
     EXPECT_EQ(status(1).ready(), 0u);

@@ -18,11 +18,11 @@ class ShardRolesTest : public testing::Test {
 
   /// Records dead letters without confirming them.
   struct Outbox final : DeadLetterTransport {
-    std::optional<CatalogIndex> route(std::string_view, const v1::MessageHeader&, RouteWalk&,
-                                      RoutingBudget&,
-                                      std::vector<DeadLetterTarget>& targets) override {
+    Step route(std::string_view, const v1::MessageHeader&, RouteWalk&, RoutingBudget&,
+               std::vector<DeadLetterTarget>& targets, CatalogIndex& version) override {
       targets = {{QueueId{99}, ShardId{0}}};
-      return CatalogIndex();
+      version = CatalogIndex();
+      return Step::kDone;
     }
     bool reachable(ShardId) override { return true; }
     void publish(v1::ShardPublish batch, std::vector<SharedBytes>, CatalogIndex) override {
