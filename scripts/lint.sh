@@ -9,8 +9,9 @@ usage() {
   cat <<'END'
 Usage: ./dev lint [--style-only] [FILE...]
 
-Checks formatting (clang-format), include layering, links and shell scripts (shellcheck). Unless
---style-only is given, also runs clang-tidy on each FILE, or on every .cc file outside tests/.
+Checks formatting (clang-format), include layering, conditional operators, links and shell scripts
+(shellcheck). Unless --style-only is given, also runs clang-tidy on each FILE, or on every .cc file
+outside tests/.
 END
 }
 
@@ -42,6 +43,7 @@ cpp_files | xargs -0 -r -P "$jobs" -n 50 clang-format --dry-run --Werror || {
 }
 shell_files | xargs -0 shellcheck -x || failed=1
 scripts/check_layers.sh || failed=1
+cpp_files | xargs -0 -r scripts/check_statements.py || failed=1
 scripts/check_links.py || failed=1
 
 if ! $style_only; then
