@@ -457,7 +457,7 @@ void Router::on_tick() {
   components_->departed.on_tick();
   components_->memory.on_tick();
   components_->catalog_requests.set_short_of_memory(components_->memory.exhausted());
-  components_->core.set_room_for_mqtt(components_->memory.has_room_for_mqtt());
+  components_->core.set_room_for_lightweight(components_->memory.has_room_for_lightweight());
   components_->usage.on_tick();
   components_->lists.on_tick();
   components_->publish.stats().on_tick();

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <chrono>
 #include <string>
 #include <string_view>
 
@@ -24,8 +23,6 @@ inline bool is_temporary(Code code) {
   return code == Code::kShardUnavailable || code == Code::kCatalogUnavailable ||
          code == Code::kTimeout || code == Code::kShardBlocked;
 }
-/// How long a wire protocol waits before it repeats such a request.
-inline constexpr std::chrono::milliseconds kRequestRetryBackoff{200};
 
 /// Returns NOT_FOUND for an object of a `kind` such as "queue".
 Status no_such_object(std::string_view kind, std::string_view name);

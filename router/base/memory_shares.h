@@ -41,11 +41,11 @@ struct MemoryShares {
   /// The number of sessions that always fit. A connection takes 40 KiB at first, and about 85 KiB
   /// once it has been busy.
   std::uint64_t sessions() const { return limit / (128 << 10); }
-  /// MQTT sessions are mostly idle and much smaller, so they may exceed sessions(). These two limit
+  /// Lightweight sessions (see Dialect) may exceed sessions(). These two limit
   /// the memory outside the sessions' budget. Above the first, no further such session is admitted.
   /// Above the second, some are closed. The catalog stops growing between the two.
-  std::uint64_t mqtt_admission_bytes() const { return limit / 16 * 11; }
-  std::uint64_t mqtt_shedding_bytes() const { return limit / 16 * 13; }
+  std::uint64_t lightweight_admission_bytes() const { return limit / 16 * 11; }
+  std::uint64_t lightweight_shedding_bytes() const { return limit / 16 * 13; }
 };
 
 }  // namespace segue::router

@@ -211,8 +211,71 @@ Status check_binding(const CatalogState& catalog, const Rights& user, const std:
     rights.exchange(Right::kWrite, binding.to_exchange());
   }
   SEGUE_RETURN_IF_ERROR(rights.exchange(Right::kRead, binding.exchange()).status());
-  if (user.is_mqtt() && binding.routing_key() == kMqttMembershipKey) return {};
+  if (user.dialect().uses_internal_queues && binding.routing_key() == kMqttMembershipKey) return {};
   return check_topic(catalog, user, vhost, Right::kRead, binding.exchange(), binding.routing_key());
+}
+
+/// Checks that a user who is not anonymous may publish to the header's exchange and routing keys.
+Status check_route(const CatalogState& catalog, const Principal& principal,
+                   const std::string& vhost, const v1::MessageHeader& header) {
+  const Rights user(catalog.users(), principal);
+  const Users& users = catalog.users();
+  PermissionCheck rights(user, vhost);
+  const std::string& exchange = header.exchange();
+  const auto check_key = [&](const std::string& key) {
+    if (!exchange.empty()) return check_topic(catalog, user, vhost, Right::kWrite, exchange, key);
+    // Knowing a reply queue's random name normally permits publishing to it. Monitoring users can
+    // list all names, so they need the ordinary permission.
+    const bool is_reply = targets_reply_queue(catalog, vhost, key) && user.has_any_pattern(vhost) &&
+                          !user.has_role(kMonitoringTag);
+    return is_reply ? Status() : rights.publish(exchange, key).status();
+  };
+  SEGUE_RETURN_IF_ERROR(check_unexpired(principal));
+  if (!header.direct_queue().empty()) {
+    if (user.may_use_internal(header.direct_queue())) return {};
+    // Drop the cause, because RabbitMQ has no wording for this refusal.
+    if (const Status allowed = rights.administrator("enqueuing with a preserved route"); !allowed)
+      return refused(allowed.message());
+    return rights.publish("", header.direct_queue()).status();
+  }
+  if (!exchange.empty()) SEGUE_RETURN_IF_ERROR(rights.exchange(Right::kWrite, exchange).status());
+  SEGUE_RETURN_IF_ERROR(check_key(header.routing_key()));
+  const std::int64_t work_limit = users.work() + kMaxExtraKeysWork;
+  for (const std::string& key : header.extra_routing_keys()) {
+    if (users.work() > work_limit) {
+      return refused(
+          fmt::format("the write pattern of user {} is too expensive for {} extra routing "
+                      "keys; send fewer, or simplify it",
+                      in_quotes(user.name()), header.extra_routing_keys_size()));
+    }
+    SEGUE_RETURN_IF_ERROR(check_key(key));
+  }
+  return {};
+}
+
+/// Checks a user_id property that is not empty.
+Status check_user_id(const Users& users, const Principal& principal,
+                     const v1::MessageHeader& header) {
+  const Rights user(users, principal);
+  if (user.has_role(kImpersonatorTag)) return {};
+  const std::string& claimed = header.properties().user_id();
+  const std::string& login = user.is_anonymous() ? principal.login : user.name();
+  // A message with a preserved route is being migrated, with the user_id of its first publisher.
+  if (claimed != login && user.dialect().strict_user_id && header.direct_queue().empty()) {
+    return Status(Code::kPreconditionFailed,
+                  fmt::format("user_id property set to {} but authenticated user was {}",
+                              in_quotes(claimed), in_quotes(login)));
+  }
+  // Consumers could not tell a token from the local user of the same name.
+  const bool is_own =
+      claimed == login && (principal.token == nullptr || users.find(claimed) == nullptr);
+  if (is_own || user.has_role(kAdministratorTag)) return {};
+  const std::string actual =
+      claimed == login ? "the holder of a token, not as that local user" : in_quotes(login);
+  return Status(Code::kPreconditionFailed,
+                fmt::format("the message's user_id is {}, but the publisher is logged in as {}; "
+                            "correct or omit user_id",
+                            in_quotes(claimed), actual));
 }
 
 }  // namespace
@@ -246,56 +309,10 @@ Status check_api_access(const Users& users, const Principal& principal) {
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
                                              const Principal& principal, const std::string& vhost,
                                              const v1::MessageHeader& header) {
-  const Rights user(catalog.users(), principal);
-  if (user.is_anonymous()) return nullptr;
-  const Users& users = catalog.users();
-  PermissionCheck rights(user, vhost);
-  const std::string& exchange = header.exchange();
-  const auto check_key = [&](const std::string& key) {
-    if (!exchange.empty()) return check_topic(catalog, user, vhost, Right::kWrite, exchange, key);
-    // Knowing a reply queue's random name normally permits publishing to it. Monitoring users can
-    // list all names, so they need the ordinary permission.
-    const bool is_reply = targets_reply_queue(catalog, vhost, key) && user.has_any_pattern(vhost) &&
-                          !user.has_role(kMonitoringTag);
-    return is_reply ? Status() : rights.publish(exchange, key).status();
-  };
-  const auto check_route = [&]() -> Status {
-    SEGUE_RETURN_IF_ERROR(check_unexpired(principal));
-    if (!header.direct_queue().empty()) {
-      if (user.is_mqtt() && is_internal_queue(header.direct_queue())) return {};
-      // Drop the cause, because RabbitMQ has no wording for this refusal.
-      if (const Status allowed = rights.administrator("enqueuing with a preserved route"); !allowed)
-        return refused(allowed.message());
-      return rights.publish("", header.direct_queue()).status();
-    }
-    if (!exchange.empty()) SEGUE_RETURN_IF_ERROR(rights.exchange(Right::kWrite, exchange).status());
-    SEGUE_RETURN_IF_ERROR(check_key(header.routing_key()));
-    const std::int64_t work_limit = users.work() + kMaxExtraKeysWork;
-    for (const std::string& key : header.extra_routing_keys()) {
-      if (users.work() > work_limit) {
-        return refused(
-            fmt::format("the write pattern of user {} is too expensive for {} extra routing "
-                        "keys; send fewer, or simplify it",
-                        in_quotes(user.name()), header.extra_routing_keys_size()));
-      }
-      SEGUE_RETURN_IF_ERROR(check_key(key));
-    }
-    return {};
-  };
-  Status status = check_route();
-  const std::string& claimed_user = header.properties().user_id();
-  // Consumers could not tell a token from the local user of the same name.
-  if (status.is_ok() && !claimed_user.empty() &&
-      (claimed_user != user.name() || (principal.token && users.find(claimed_user) != nullptr)) &&
-      !user.has_role(kAdministratorTag) && !user.has_role(kImpersonatorTag)) {
-    const std::string actual = claimed_user == user.name()
-                                   ? "the holder of a token, not as that local user"
-                                   : in_quotes(user.name());
-    status = Status(Code::kPreconditionFailed,
-                    fmt::format("the message's user_id is {}, but the publisher is logged in as "
-                                "{}; correct or omit user_id",
-                                in_quotes(claimed_user), actual));
-  }
+  Status status =
+      principal.name.empty() ? Status() : check_route(catalog, principal, vhost, header);
+  if (status.is_ok() && !header.properties().user_id().empty())
+    status = check_user_id(catalog.users(), principal, header);
   if (status.is_ok()) return nullptr;
   auto refusal = std::make_shared<Route>();
   refusal->status = status;
@@ -354,7 +371,8 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
                      const std::string& vhost, const v1::Request& request) {
   const Rights user(catalog.users(), principal);
   if (const v1::QueueDeclare& declare = request.queue_declare();
-      is_internal_queue(declare.name()) && !declare.passive() && !user.is_mqtt()) {
+      is_internal_queue(declare.name()) && !declare.passive() &&
+      !user.may_use_internal(declare.name())) {
     return with_cause(refused(fmt::format("queue {}: names that begin with 'amq.' are reserved",
                                           in_quotes(declare.name()))),
                       Cause::RESERVED_NAME, {"queue", in_quotes(declare.name())});
@@ -382,7 +400,7 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
       return rights.exchange(Right::kConfigure, request.exchange_delete().name()).status();
     case v1::Request::kQueueDeclare: {
       const v1::QueueDeclare& declare = request.queue_declare();
-      if (user.is_mqtt() && is_internal_queue(declare.name())) return {};
+      if (user.may_use_internal(declare.name())) return {};
       if (declare.passive()) return rights.inspect_queue(declare.name());
       rights.queue(Right::kConfigure, declare.name());
       if (const auto dead_letters =
@@ -408,7 +426,7 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
     case v1::Request::kGet:
       return rights.queue(Right::kRead, request.get().queue()).status();
     case v1::Request::kBrowse:
-      if (user.is_mqtt() && is_internal_queue(request.browse().queue())) return {};
+      if (user.may_use_internal(request.browse().queue())) return {};
       return rights.queue(Right::kRead, request.browse().queue()).status();
     case v1::Request::kCancelDelayed:
       return rights.queue(Right::kRead, request.cancel_delayed().queue()).status();

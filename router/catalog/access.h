@@ -30,7 +30,7 @@ Status check_request(const CatalogState& catalog, const Principal& user, const s
 ///
 /// Publishing to a reply queue needs no permission on that queue. A user_id that names another user
 /// fails with PRECONDITION_FAILED, except for impersonators, and for administrators, who move and
-/// import such messages.
+/// import such messages. See also Dialect::strict_user_id.
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const Principal& user,
                                              const std::string& vhost,
                                              const v1::MessageHeader& header);

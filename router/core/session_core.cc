@@ -122,7 +122,8 @@ void SessionCore::verify(SessionId id, const Credentials& credentials,
                          const TokenVerifier::Callback& done) {
   if (!paths_.tokens.enabled() || !is_token(credentials.password)) {
     return paths_.authenticator.log_in(id, credentials, [done](const Result<std::string>& user) {
-      user ? done(Principal(*user)) : done(user.status());
+      if (!user) return done(user.status());
+      done(Principal(*user));
     });
   }
   // Only the token names the user, so the login name is ignored.
@@ -135,16 +136,18 @@ void SessionCore::verify(SessionId id, const Credentials& credentials,
   paths_.tokens.verify(id, credentials.password, verified);
 }
 
-Status SessionCore::check_session_limits(const Principal& principal, bool is_mqtt) const {
+Status SessionCore::check_session_limits(const Principal& principal) const {
+  const bool lightweight = principal.dialect.lightweight;
   const std::string& user = principal.name;
   const SessionTable::Count own = sessions_.count_of(principal.key());
   const SessionTable::Count total = sessions_.count();
   const LimitsConfig& limits = options_.limits;
-  // MQTT sessions do not use up the memory's limit for other protocols, because MemoryGovernor
+  // Lightweight sessions do not use up the memory's limit for the others, because MemoryGovernor
   // closes them to make room.
   const std::uint64_t in_memory = options_.sessions_in_memory;
   if (total.all >= limits.max_sessions ||
-      (is_mqtt ? total.all >= in_memory && !has_room_for_mqtt_ : total.without_mqtt >= in_memory)) {
+      (lightweight ? total.all >= in_memory && !has_room_for_lightweight_
+                   : total.regular >= in_memory)) {
     return Status(Code::kResourceError,
                   fmt::format("this router has reached its limit of {}; use another router, or "
                               "raise limits.max_sessions and the router's memory_limit",
@@ -163,7 +166,7 @@ Status SessionCore::check_session_limits(const Principal& principal, bool is_mqt
            (limits.max_sessions_per_user != 0 ? limits.max_sessions_per_user : limit - limit / 10);
   };
   if (user.empty() || (has_share(own.all, limits.max_sessions) &&
-                       (is_mqtt || has_share(own.without_mqtt, in_memory))))
+                       (lightweight || has_share(own.regular, in_memory))))
     return {};
   return Status(Code::kResourceError, fmt::format("user {} already has {} at this router; close "
                                                   "some, or raise limits.max_sessions_per_user",
@@ -192,7 +195,9 @@ void SessionCore::set_principal(Session& session, const Principal& user) {
   if (const auto& token = session.principal().token)
     expiries_.erase({token->expires_ms, session.id()});
   Principal principal = user;
+  principal.login = session.identity().login;
   principal.client_id = session.identity().client_id;
+  principal.dialect = session.dialect();
   session.set_user(std::move(principal), user.name.empty() && !catalog_.complete());
   // A request of the HTTP API may finish with the token that it began with.
   if (user.token != nullptr && !user.expired && !session.identity().management)
@@ -207,7 +212,7 @@ Status SessionCore::check_admission(const Session& session) const {
   }
   const std::string& name = session.identity().vhost;
   SEGUE_RETURN_IF_ERROR(check_vhost_access(catalog_.state().users(), session.principal(), name));
-  SEGUE_RETURN_IF_ERROR(check_session_limits(session.principal(), session.is_mqtt()));
+  SEGUE_RETURN_IF_ERROR(check_session_limits(session.principal()));
   SEGUE_RETURN_IF_ERROR(check_vhost(name));
   const v1::VhostDefinition& vhost = *catalog_.state().find_vhost(name);
   if (!vhost.has_max_sessions() || sessions_.size(name) < vhost.max_sessions()) return {};
@@ -284,22 +289,24 @@ void SessionCore::request(Session& session, v1::Request& request) {
     return close_without_catalog(session);
   }
   RoutingScheduler& scheduler = paths_.publish.scheduler();
-  // Charges the permission checks to the budget. Returns false if they end the session's turn.
+  // Charges the permission checks to the budget. Returns kRetryLater if they end the session's
+  // turn.
   const auto handle = [this, &session, &scheduler](v1::Request& next) {
     const std::int64_t before = catalog_.state().users().work();
     paths_.request.on_request(session, next);
     const std::int64_t work = catalog_.state().users().work() - before;
     scheduler.budget().spend(static_cast<std::uint64_t>(work));
-    return work == 0 || !scheduler.budget().exhausted();
+    return work != 0 && scheduler.budget().exhausted() ? Step::kRetryLater : Step::kDone;
   };
   if (!scheduler.is_waiting(session)) {
     // An empty task makes the session's further requests take turns with the other sessions.
-    if (!handle(request)) scheduler.defer(session, 0, [] { return true; });
+    if (handle(request) == Step::kRetryLater)
+      scheduler.defer(session, 0, [] { return Step::kDone; });
     return;
   }
   const std::size_t bytes = request.SpaceUsedLong();
   scheduler.defer(session, bytes, [handle, held = std::move(request), handled = false]() mutable {
-    return std::exchange(handled, true) || handle(held);
+    return std::exchange(handled, true) ? Step::kDone : handle(held);
   });
 }
 
@@ -308,17 +315,19 @@ void SessionCore::settle(Session& session, const v1::Settle& settle) {
   if (!scheduler.is_waiting(session)) return paths_.delivery.on_settle(session, settle);
   scheduler.defer(session, settle.SpaceUsedLong(), [this, &session, settle] {
     paths_.delivery.on_settle(session, settle);
-    return true;
+    return Step::kDone;
   });
 }
 
 void SessionCore::share_prefetch(Session& session, std::uint32_t channel, std::uint32_t count) {
   RoutingScheduler& scheduler = paths_.publish.scheduler();
+  if (!scheduler.is_waiting(session))
+    return paths_.delivery.share_prefetch(session, channel, count);
   const auto apply = [this, &session, channel, count] {
     paths_.delivery.share_prefetch(session, channel, count);
-    return true;
+    return Step::kDone;
   };
-  scheduler.is_waiting(session) ? scheduler.defer(session, sizeof apply, apply) : void(apply());
+  scheduler.defer(session, sizeof apply, apply);
 }
 
 // ---- tokens

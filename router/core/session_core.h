@@ -48,8 +48,8 @@ class SessionCore {
               Logger& log);
 
   void set_options(const Options& options) { options_ = options; }
-  /// See MemoryGovernor::has_room_for_mqtt().
-  void set_room_for_mqtt(bool has_room) { has_room_for_mqtt_ = has_room; }
+  /// See MemoryGovernor::has_room_for_lightweight().
+  void set_room_for_lightweight(bool has_room) { has_room_for_lightweight_ = has_room; }
 
   // ---- opening
 
@@ -162,7 +162,7 @@ class SessionCore {
   Status check_replacement(const Session& session, const Principal& holder) const;
   void expire_tokens();
   Status check_admission(const Session& session) const;
-  Status check_session_limits(const Principal& principal, bool is_mqtt = false) const;
+  Status check_session_limits(const Principal& principal) const;
   Status check_vhost(const std::string& name) const;
   void register_producer(Session& session);
   void recheck_access();
@@ -180,7 +180,7 @@ class SessionCore {
   Logger& log_;
   bool draining_ = false;
   bool users_changed_ = false;
-  bool has_room_for_mqtt_ = true;
+  bool has_room_for_lightweight_ = true;
   Session::EndedList ended_;
   /// The sessions that on_tick() visits: those that are not logged yet, or have lost their access.
   std::set<SessionId> sessions_to_check_;

@@ -102,7 +102,7 @@ Status check_stream_consumer(const v1::Consume& consume, const std::string& stre
 }  // namespace
 
 Status read_consumer_arguments(const v1::Consume& consume, const v1::QueueDefinition& queue,
-                               const Session::Dialect& dialect, std::int64_t now_ms,
+                               const Dialect& dialect, std::int64_t now_ms,
                                v1::Subscribe& subscription) {
   const bool stream = is_stream(queue);
   if (consume.displace() && (stream || is_partitioned(queue))) {

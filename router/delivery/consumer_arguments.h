@@ -13,7 +13,7 @@ namespace segue::router {
 /// argument that is unknown, invalid or not for this type of queue, and NOT_IMPLEMENTED for no_ack
 /// on a stream. `now_ms` is the Unix time from which the age of a start counts back.
 Status read_consumer_arguments(const v1::Consume& consume, const v1::QueueDefinition& queue,
-                               const Session::Dialect& dialect, std::int64_t now_ms,
+                               const Dialect& dialect, std::int64_t now_ms,
                                v1::Subscribe& subscription);
 
 }  // namespace segue::router

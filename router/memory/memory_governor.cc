@@ -43,8 +43,8 @@ void send_window(Session& session, std::uint64_t memory_bytes, std::uint64_t max
 
 void MemoryGovernor::on_tick() {
   ++ticks_;
-  const bool is_tight =
-      measured_ > shares_.mqtt_admission_bytes() && sessions_.open_count() > shares_.sessions();
+  const bool is_tight = measured_ > shares_.lightweight_admission_bytes() &&
+                        sessions_.open_count() > shares_.sessions();
   if (is_tight ||
       ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.active_count())
     review();
@@ -75,7 +75,7 @@ void MemoryGovernor::review() {
     other_bytes_ = left_after(*measured, held_);
     budget_ = std::clamp(left_after(shares_.process_bytes(), other_bytes_),
                          shares_.min_session_bytes(), shares_.max_session_bytes());
-    if (other_bytes_ > shares_.mqtt_shedding_bytes()) shed_mqtt();
+    if (other_bytes_ > shares_.lightweight_shedding_bytes()) shed_lightweight();
   }
   if (held_ > budget_) shed(held_ - budget_);
   // Windows close well before sessions are shed, and leave a share for the next publisher.
@@ -117,17 +117,19 @@ void MemoryGovernor::shed(std::uint64_t excess) {
   }
 }
 
-void MemoryGovernor::shed_mqtt() {
+void MemoryGovernor::shed_lightweight() {
   constexpr std::uint64_t kBusySessionBytes = 32 << 10;  // about that of a busy session with TLS
   std::vector<Session*> newest;
   sessions_.for_each([&](Session& session) {
-    if (session.is_mqtt() && session.open() && !session.ended() && !session.identity().management)
+    if (session.dialect().lightweight && session.open() && !session.ended() &&
+        !session.identity().management)
       newest.push_back(&session);
   });
   std::ranges::sort(newest, std::greater(), &Session::id);
-  const std::uint64_t guaranteed = left_after(shares_.sessions(), sessions_.count().without_mqtt);
-  newest.resize(std::min(left_after(newest.size(), guaranteed),
-                         (other_bytes_ - shares_.mqtt_admission_bytes()) / kBusySessionBytes));
+  const std::uint64_t guaranteed = left_after(shares_.sessions(), sessions_.count().regular);
+  newest.resize(
+      std::min(left_after(newest.size(), guaranteed),
+               (other_bytes_ - shares_.lightweight_admission_bytes()) / kBusySessionBytes));
   for (Session* const session : newest) {
     close(*session, kBusySessionBytes,
           "the router is short of memory for its sessions; use another, or raise its memory_limit");

@@ -39,8 +39,10 @@ class MemoryGovernor {
   void on_tick();
   /// Returns true if so little is left for sessions that the catalog must not grow.
   bool exhausted() const { return budget_ == shares_.min_session_bytes(); }
-  /// Returns true if MQTT sessions may be opened beyond MemoryShares::sessions().
-  bool has_room_for_mqtt() const { return other_bytes_ <= shares_.mqtt_admission_bytes(); }
+  /// Returns true if lightweight sessions may be opened beyond MemoryShares::sessions().
+  bool has_room_for_lightweight() const {
+    return other_bytes_ <= shares_.lightweight_admission_bytes();
+  }
   std::uint64_t limit() const { return shares_.limit; }
   /// Returns the memory that all sessions held at the last review.
   std::uint64_t held_bytes() const { return held_; }
@@ -54,9 +56,9 @@ class MemoryGovernor {
   std::uint64_t bytes_held_by(const Session& session) const;
   /// Closes the largest sessions until they have released `excess` bytes.
   void shed(std::uint64_t excess);
-  /// Closes the newest of the MQTT sessions beyond MemoryShares::sessions(), to free the memory
-  /// that no session reports, such as the buffers of TLS.
-  void shed_mqtt();
+  /// Closes the newest of the lightweight sessions beyond MemoryShares::sessions(), to free the
+  /// memory that no session reports, such as the buffers of TLS.
+  void shed_lightweight();
   void close(Session& session, std::uint64_t bytes, std::string reason);
 
   const MemoryShares shares_;

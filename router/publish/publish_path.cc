@@ -224,7 +224,7 @@ void PublishPath::release_held() {
 
 void PublishPath::route_batch(Session& session, Received received, bool released) {
   Incoming incoming{session, std::move(received), released};
-  if (!scheduler_.may_start() || !advance(incoming)) defer(std::move(incoming));
+  if (!scheduler_.may_start() || advance(incoming) == Step::kRetryLater) defer(std::move(incoming));
 }
 
 void PublishPath::defer(Incoming incoming) {
@@ -233,23 +233,24 @@ void PublishPath::defer(Incoming incoming) {
   session.ledger()->hold(bytes, 0);
   auto task = [this, bytes, batch = std::move(incoming), held = std::uint64_t{0}]() mutable {
     PublishLedger& ledger = *batch.session.ledger();
-    const bool finished = advance(batch);
+    const Step step = advance(batch);
+    const bool finished = step == Step::kDone;
     ledger.waiting_bytes -= held;
     held = finished ? 0
                     : batch.route_bytes + batch.walk.memory_bytes() +
                           batch.headers.capacity() * sizeof(Header);
     ledger.waiting_bytes += held;
     if (finished) ledger.release(bytes, 0);
-    return finished;
+    return step;
   };
   scheduler_.defer(session, bytes, std::move(task));
 }
 
-bool PublishPath::advance(Incoming& incoming) {
+Step PublishPath::advance(Incoming& incoming) {
   if (incoming.phase == Phase::kNew) incoming.phase = begin_batch(incoming);
   if (incoming.phase == Phase::kRouting) incoming.phase = find_routes(incoming);
   if (incoming.phase == Phase::kSubmitting) incoming.phase = submit_chunks(incoming);
-  return incoming.phase == Phase::kDone;
+  return incoming.phase == Phase::kDone ? Step::kDone : Step::kRetryLater;
 }
 
 PublishPath::Phase PublishPath::begin_batch(Incoming& incoming) {
@@ -266,7 +267,8 @@ PublishPath::Phase PublishPath::begin_batch(Incoming& incoming) {
 
 PublishPath::Phase PublishPath::find_routes(Incoming& incoming) {
   Session& session = incoming.session;
-  if (!read_headers(incoming)) return session.ended() ? Phase::kDone : Phase::kRouting;
+  if (read_headers(incoming) == Step::kRetryLater)
+    return session.ended() ? Phase::kDone : Phase::kRouting;
   if (incoming.needs_current_catalog && incoming.may_hold) {
     hold(session, std::move(incoming.received));
     return Phase::kDone;
@@ -293,14 +295,18 @@ PublishPath::Phase PublishPath::find_routes(Incoming& incoming) {
 PublishPath::Phase PublishPath::submit_chunks(Incoming& incoming) {
   const std::uint32_t count = incoming.batch->count();
   while (incoming.next_message < count) {
-    incoming.uniform ? publish_uniform(incoming) : publish_mixed(incoming);
+    if (incoming.uniform) {
+      publish_uniform(incoming);
+    } else {
+      publish_mixed(incoming);
+    }
     if (scheduler_.budget().exhausted()) break;
   }
   if (incoming.session.ledger()->has_results()) schedule_flush(incoming.session.ledger());
   return incoming.next_message == count ? Phase::kDone : Phase::kSubmitting;
 }
 
-bool PublishPath::read_headers(Incoming& incoming) {
+Step PublishPath::read_headers(Incoming& incoming) {
   const auto& headers = incoming.batch->distinct_headers();
   incoming.headers.reserve(headers.size());
   const std::string& vhost = incoming.session.identity().vhost;
@@ -310,8 +316,9 @@ bool PublishPath::read_headers(Incoming& incoming) {
   // Set if the previous header's result depends only on these fields.
   std::optional<RoutingFields> previous;
   for (std::size_t i = incoming.headers.size(); i < headers.size(); ++i) {
-    if (incoming.route_bytes > max_fan_out_bytes_) return true;  // the batch will be rejected
-    if (budget.exhausted()) return false;
+    if (incoming.route_bytes > max_fan_out_bytes_)
+      return Step::kDone;  // the batch will be rejected
+    if (budget.exhausted()) return Step::kRetryLater;
     Header header;
     header.too_large = headers[i].size() > max_bytes;
     const auto plain = header.too_large ? std::nullopt : scan_plain_header(headers[i]);
@@ -335,14 +342,14 @@ bool PublishPath::read_headers(Incoming& incoming) {
                              fmt::format("publish: header {} of the batch is not a MessageHeader, "
                                          "or its tables are nested too deeply",
                                          i));
-      return false;
+      return Step::kRetryLater;
     }
     const std::int64_t work_before = users.work();
-    const bool routed = route_header(incoming, header);
+    const Step routed = route_header(incoming, header);
     // Charged afterwards, so that a large header cannot keep its own walk from making progress.
     budget.spend(RoutingBudget::header_work(cached || header.too_large ? 0 : headers[i].size()));
     budget.spend(static_cast<std::uint64_t>(users.work() - work_before));
-    if (!routed) return false;
+    if (routed == Step::kRetryLater) return routed;
     incoming.walk.abandon();
     if (i == 0 || header.route != incoming.headers.back().route) {
       incoming.route_bytes += header.target_count() * sizeof(Route::Target);
@@ -353,10 +360,10 @@ bool PublishPath::read_headers(Incoming& incoming) {
     }
     incoming.headers.push_back(std::move(header));
   }
-  return true;
+  return Step::kDone;
 }
 
-bool PublishPath::route_header(Incoming& incoming, Header& header) {
+Step PublishPath::route_header(Incoming& incoming, Header& header) {
   const std::string& vhost = incoming.session.identity().vhost;
   header.mandatory = parsed_header_.mandatory();
   header.too_large = header.too_large ||
@@ -366,34 +373,33 @@ bool PublishPath::route_header(Incoming& incoming, Header& header) {
   header.exchange = parsed_header_.exchange().substr(0, kMaxNameBytes + 1);
   if (header.too_large) {
     header.route = std::make_shared<Route>();
-    return true;
+    return Step::kDone;
   }
   header.bad_property = bad_property(parsed_header_.properties()).has_value();
   if (auto refusal =
           publish_refusal(catalog_.state(), incoming.session.principal(), vhost, parsed_header_)) {
     header.route = std::move(refusal);
-    return true;
+    return Step::kDone;
   }
   bool changed = rewrite_header(incoming.session, header);
+  Step step = Step::kDone;
   if (const std::string& queue = parsed_header_.direct_queue(); !queue.empty()) {
     header.exchange.clear();
-    header.route =
-        catalog_.route(vhost, "", {queue, parsed_header_.properties(), nullptr, /*direct=*/true},
-                       incoming.walk, scheduler_.budget());
+    step = catalog_.route(vhost, "", {queue, parsed_header_.properties(), nullptr, /*direct=*/true},
+                          incoming.walk, scheduler_.budget(), header.route);
     // A returned message keeps the name, so that its publisher can tell which one it is.
-    if (header.route == nullptr || !header.route->targets.empty())
+    if (step == Step::kRetryLater || !header.route->targets.empty())
       parsed_header_.clear_direct_queue();
     changed = true;
   } else if (header.route == nullptr) {
-    header.route =
-        catalog_.route(vhost, parsed_header_.exchange(), RoutedMessage::of(parsed_header_),
-                       incoming.walk, scheduler_.budget());
+    step = catalog_.route(vhost, parsed_header_.exchange(), RoutedMessage::of(parsed_header_),
+                          incoming.walk, scheduler_.budget(), header.route);
   }
-  if (header.route == nullptr) return false;
+  if (step == Step::kRetryLater) return step;
   if (auto refusal = refusal_of(incoming, header)) header.route = std::move(refusal);
   changed |= apply_delay(incoming, header);
   if (changed) incoming.replacements[incoming.headers.size()] = parsed_header_.SerializeAsString();
-  return true;
+  return Step::kDone;
 }
 
 std::shared_ptr<const Route> PublishPath::refusal_of(Incoming& incoming,
@@ -488,7 +494,7 @@ void PublishPath::report_routes(const Incoming& incoming) {
                   [&](TraceTable::Entry& trace, std::uint32_t index, v1::TraceEvent& event) {
                     const Header& header = incoming.header_of(index);
                     // An MQTT session uses the default exchange only for the internal queues.
-                    if (header.exchange.empty() && !session.identity().client_id.empty()) return;
+                    if (header.exchange.empty() && session.dialect().uses_internal_queues) return;
                     const bool is_invalid =
                         header.too_large || header.bad_property || header.no_reply_queue ||
                         incoming.batch->body_size(index) > limits_.max_message_bytes;

@@ -1,7 +1,6 @@
 #include "router/rabbitmq/client_info.h"
 
 #include "common/base/utf8.h"
-#include "common/crypto/password.h"
 
 namespace segue::router::rabbitmq {
 
@@ -31,11 +30,11 @@ void read_client_properties(const Fields& properties, ClientInfo& client) {
   // The Java and .NET clients announce this product.
   client.times_each_step = product == "RabbitMQ";
   const std::string name = string_of(properties, "connection_name");
-  client.name = printable((name.empty() ? product : name).substr(0, kMaxShortString));
+  client.login.client_name = printable((name.empty() ? product : name).substr(0, kMaxShortString));
   v1::FieldTable table;
   *table.mutable_fields() = properties;
   if (table.ByteSizeLong() <= kMaxClientPropertyBytes)
-    client.properties = table.SerializeAsString();
+    client.login.client_properties = table.SerializeAsString();
 }
 
 Fields server_properties(const ClusterConfig& config) {
@@ -53,30 +52,27 @@ Fields server_properties(const ClusterConfig& config) {
 
 Status read_credentials(std::string_view response, const std::string& certificate_name,
                         ClientInfo& client) {
-  Credentials& login = client.credentials;
-  if (client.mechanism == "PLAIN") {
+  const std::string& mechanism = client.login.mechanism;
+  Credentials& login = client.login.credentials;
+  if (mechanism == "PLAIN") {
     const std::size_t user = response.find('\0') + 1;
     const std::size_t end = response.find('\0', user);
     if (end == std::string_view::npos) return Status(Code::kAccessRefused, "malformed response");
     login.user = response.substr(user, end - user);
     login.password = response.substr(end + 1);
-  } else if (client.mechanism == "AMQPLAIN") {
+  } else if (mechanism == "AMQPLAIN") {
     Fields fields;
     SEGUE_RETURN_IF_ERROR(read_table(response, fields));
     login.user = string_of(fields, "LOGIN");
     login.password = string_of(fields, "PASSWORD");
-  } else if (client.mechanism == "EXTERNAL" && !certificate_name.empty()) {
+  } else if (mechanism == "EXTERNAL" && !certificate_name.empty()) {
     login.user = certificate_name;
     login.has_certificate = true;
   } else {
     return Status(Code::kNotImplemented,
-                  "unknown authentication mechanism " + in_quotes(client.mechanism));
+                  "unknown authentication mechanism " + in_quotes(mechanism));
   }
-  if (is_utf8(login.user) && login.user.size() <= kMaxPasswordBytes &&
-      !is_oversized_secret(login.password))
-    return {};
-  return Status(Code::kAccessRefused,
-                "the user name or the password is too long or not UTF-8; a token may have 12 KiB");
+  return {};
 }
 
 }  // namespace segue::router::rabbitmq

@@ -6,18 +6,14 @@
 #include <string_view>
 
 #include "common/config/config.h"
-#include "router/login/credentials.h"
 #include "router/rabbitmq/fields.h"
+#include "router/wire/login.h"
 
 namespace segue::router::rabbitmq {
 
 /// The client's identity and capabilities, from the handshake.
 struct ClientInfo {
-  Credentials credentials;
-  std::string mechanism;
-  std::string name;
-  std::string properties;  // a serialized FieldTable, or empty if they are too large to keep
-  std::string vhost;
+  Login login;
   bool accepts_cancel = false;
   bool accepts_blocked = false;
   bool accepts_login_failure = false;
@@ -28,9 +24,9 @@ struct ClientInfo {
 /// Returns what the broker announces about itself.
 Fields server_properties(const ClusterConfig& config);
 void read_client_properties(const Fields& properties, ClientInfo& client);
-/// Reads the SASL response for `client.mechanism` (RFC 4616 for PLAIN, RFC 4422 for EXTERNAL).
-/// `certificate_name` is the common name of the client's verified certificate, or empty. Returns
-/// ACCESS_REFUSED if the credentials are unusable, and NOT_IMPLEMENTED for an unknown mechanism.
+/// Reads the SASL response for `client.login.mechanism` (RFC 4616 for PLAIN, RFC 4422 for
+/// EXTERNAL). `certificate_name` is the common name of the client's verified certificate, or empty.
+/// Returns ACCESS_REFUSED for a malformed response, and NOT_IMPLEMENTED for an unknown mechanism.
 Status read_credentials(std::string_view response, const std::string& certificate_name,
                         ClientInfo& client);
 

@@ -167,7 +167,7 @@ std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
   const bool is_change = properties->audit.kind == Audit::Kind::kChange;
   const std::string name = named_object(request);
   // MQTT clients delete their queues whenever a session ends, which would displace other events.
-  const bool is_logged = is_change && session.principal().client_id.empty() &&
+  const bool is_logged = is_change && !session.dialect().uses_internal_queues &&
                          !(properties->about == About::kQueue &&
                            is_temporary_queue(catalog, session.identity().vhost, name));
   const std::string summary =
@@ -221,7 +221,7 @@ bool is_audited_change(const v1::Request& request) {
 void audit_read(AuditLog& log, Session& session, const v1::Request& request) {
   if (!log.enabled() || !has_audit_kind(request, Audit::Kind::kRead)) return;
   // The router browses the internal queues for an MQTT session, which can browse nothing else.
-  if (request.has_browse() && !session.principal().client_id.empty()) return;
+  if (request.has_browse() && session.dialect().uses_internal_queues) return;
   log.on_read(session, operation_field(request).name(), audited_object(request));
 }
 

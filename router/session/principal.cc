@@ -20,7 +20,13 @@ bool ScopePattern::matches(std::string_view name, std::string_view vhost) const 
     std::string_view part = parts[i];
     if (part.find(kVhostMark) != std::string_view::npos) {
       expanded.clear();
-      for (const char letter : part) letter == kVhostMark ? expanded += vhost : expanded += letter;
+      for (const char letter : part) {
+        if (letter == kVhostMark) {
+          expanded += vhost;
+        } else {
+          expanded += letter;
+        }
+      }
       part = expanded;
     }
     if (i + 1 == parts.size()) return i == 0 ? name == part : name.ends_with(part);
@@ -49,6 +55,10 @@ bool Rights::has_role(std::string_view role) const {
   const v1::UserDefinition* const user = account();
   return user != nullptr ? segue::has_role(*user, role)
                          : is_anonymous() && role != kImpersonatorTag;
+}
+
+bool Rights::may_use_internal(std::string_view queue) const {
+  return dialect().uses_internal_queues && is_internal_queue(queue);
 }
 
 bool Rights::may_enter(std::string_view vhost) const {
@@ -86,8 +96,9 @@ Pattern::Match Rights::match(std::string_view vhost, Right right, std::string_vi
   if (is_anonymous()) return Pattern::Match::kYes;
   if (is_internal_queue(object) && !has_role(kAdministratorTag)) return Pattern::Match::kNo;
   const Pattern::Match result = match_name(vhost, right, object);
-  if (result != Pattern::Match::kNo || !is_mqtt() || !is_mqtt_session_queue(object)) return result;
-  // RabbitMQ has a second queue for QoS 0, and a permission may name only that one.
+  if (result != Pattern::Match::kNo || !dialect().accepts_qos0_permissions ||
+      !is_mqtt_session_queue(object))
+    return result;
   return match_name(vhost, right, std::string(object.substr(0, object.size() - 1)) + '0');
 }
 

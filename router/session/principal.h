@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/catalog/users.h"
+#include "router/session/dialect.h"
 
 namespace segue::router {
 
@@ -55,9 +56,12 @@ struct Principal {
   std::string name;
   std::shared_ptr<const TokenGrant> token;
   bool expired = false;  // the token has expired since the login
-  /// The client id of an MQTT session, which is never empty. The client chooses it. The router
-  /// composes all requests of such a session, so the session may use the internal queues.
+  /// The user name with which the client logged in. Unlike `name`, it is also set for an anonymous
+  /// client of a protocol on TCP.
+  std::string login;
+  /// The value of {client_id} in topic permissions. An MQTT client chooses it.
   std::string client_id;
+  Dialect dialect;                                     // of the session's protocol
   mutable Users::ClientPatterns client_patterns = {};  // a cache for Rights::may_use_topic()
 };
 
@@ -71,7 +75,9 @@ class Rights {
 
   const std::string& name() const { return principal_.name; }
   bool is_anonymous() const { return principal_.name.empty(); }
-  bool is_mqtt() const { return !principal_.client_id.empty(); }
+  /// Returns true if the session uses `queue` on the router's behalf, which needs no permission.
+  bool may_use_internal(std::string_view queue) const;
+  const Dialect& dialect() const { return principal_.dialect; }
   /// Returns the name and tags, or null for an anonymous client or a deleted user.
   const v1::UserDefinition* account() const;
   /// Returns true for the role that the tag `role` grants.

@@ -26,25 +26,6 @@ namespace segue::router {
 /// still uses it. Not thread-safe.
 class Session {
  public:
-  /// The behaviour in which a client protocol may differ from the native one.
-  struct Dialect {
-    /// Each reply consumer has its own reply queue, instead of one for the session.
-    bool reply_queue_per_consumer = false;
-    /// Each delivery repeats its header, so headers count towards the consumer's window.
-    bool repeats_headers = false;
-    /// The protocol reports an expired consumer timeout itself, also for gets. The node pauses the
-    /// consumer meanwhile.
-    bool reports_timeouts = false;
-    /// The argument x-consumer-timeout applies only to queues, and not to consumers.
-    bool timeout_only_on_queues = false;
-    /// Earlier unroutable messages are confirmed before a mandatory one is returned.
-    bool confirms_before_return = false;
-    /// The client can replace its token, so the session stays open when that expires.
-    bool replaces_tokens = false;
-    /// The most bytes that each byte of a consumer's tag adds to a delivery. A consumer with a long
-    /// tag gets a smaller window, because the nodes do not count those bytes.
-    std::uint8_t tag_weight = 0;
-  };
   struct Identity {
     SessionId id;
     std::string protocol;
@@ -67,8 +48,9 @@ class Session {
     std::string mechanism = {};
     SocketEnds ends = {};
     std::string protocol_version = {};
-    /// See Principal::client_id.
+    /// See Principal.
     std::string client_id = {};
+    std::string login = {};
   };
   /// Collects the ended sessions that await destruction. Must outlive the session.
   using EndedList = std::vector<SessionId>;
@@ -79,7 +61,6 @@ class Session {
   const Identity& identity() const { return identity_; }
   const Dialect& dialect() const { return identity_.dialect; }
   SessionId id() const { return identity_.id; }
-  bool is_mqtt() const { return !identity_.client_id.empty(); }
   /// Returns the fields that identify the client.
   v1::SessionDescription describe() const;
   void set_vhost(std::string vhost) { identity_.vhost = std::move(vhost); }

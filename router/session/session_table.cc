@@ -31,7 +31,7 @@ void SessionTable::open(Session& session) {
   ++count_of_vhost_[session.identity().vhost];
   for (Count* const count : {&count_, &count_of_user_[session.principal().key()]}) {
     ++count->all;
-    if (!session.is_mqtt()) ++count->without_mqtt;
+    if (!session.dialect().lightweight) ++count->regular;
   }
 }
 
@@ -56,7 +56,7 @@ void SessionTable::remove(SessionId id) {
     Count& of_user = count_of_user_[session.principal().key()];
     for (Count* const count : {&count_, &of_user}) {
       --count->all;
-      if (!session.is_mqtt()) --count->without_mqtt;
+      if (!session.dialect().lightweight) --count->regular;
     }
     if (of_user.all == 0) {
       count_of_user_.erase(session.principal().key());

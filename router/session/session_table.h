@@ -18,7 +18,7 @@ class SessionTable {
   /// A number of open sessions.
   struct Count {
     std::size_t all = 0;
-    std::size_t without_mqtt = 0;
+    std::size_t regular = 0;  // without those whose Dialect is lightweight
   };
 
   /// Session ids count up from `id_base`, which must be chosen at random on each router start.

@@ -90,7 +90,7 @@ void BufferedSocket::allow_input(const Session* session) {
 }
 
 std::size_t BufferedSocket::flush() {
-  if (output_.buffer_.empty()) return 0;
+  if (output_.buffer_.empty() || output_.held_) return 0;
   last_output_at_ = services_.time.now;
   output_.taken_ += output_.buffer_.size();
   const std::size_t written = socket_->write(std::exchange(output_.buffer_, {}));

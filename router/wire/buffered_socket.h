@@ -55,6 +55,8 @@ class OutputBuffer {
   /// Discards all further output.
   void mute() { muted_ = true; }
   bool muted() const { return muted_; }
+  /// Keeps BufferedSocket::flush() from passing the output to the socket, or ends that.
+  void set_held(bool held) { held_ = held; }
   /// Prepares for `bytes` more of output.
   void reserve(std::size_t bytes) { buffer_.reserve(buffer_.size() + bytes); }
   /// Returns the number of bytes appended since the connection began.
@@ -71,6 +73,7 @@ class OutputBuffer {
   std::uint64_t taken_ = 0;  // passed to the socket, which queues what it cannot write
   std::uint64_t written_ = 0;
   bool muted_ = false;
+  bool held_ = false;
 };
 
 /// A connection's use of its socket: buffering, flow control in both directions, and what the

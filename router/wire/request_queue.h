@@ -4,26 +4,41 @@
 #include <functional>
 #include <list>
 
-#include "router/wire/wire_context.h"
+#include "router/wire/session_link.h"
+#include "router/wire/wire_protocol.h"
 
 namespace segue::router {
 
+class WireContext;
+
 /// Sends a connection's requests as the limit on requests in flight allows. Repeats a request while
-/// its node is unavailable, because clients cannot be told of a temporary failure. Not thread-safe.
+/// its node is unavailable, because clients cannot be told of a temporary failure. That ends after
+/// timeouts.shard_unavailable_timeout, or when the connection fails. Not thread-safe.
 class RequestQueue {
  public:
-  using OnReply = std::function<void(v1::Reply&)>;
+  using OnReply = SessionLink::OnReply;
+  using MayRepeat = std::function<bool()>;
 
   /// The references must outlive this object.
   RequestQueue(const WireServices& services, WireContext& context)
       : services_(services), context_(context) {}
 
   /// Sends the request now if it can. Requests start in order, except for repetitions. A Consume
-  /// request gets its consumer number here, and ConsumeOk returns it. `on_reply` runs within
-  /// SessionLink::on_reply(), and never after the session has been dropped.
-  void send(v1::Request request, OnReply on_reply);
+  /// request gets its consumer number here, and ConsumeOk returns it. `on_reply` runs within poll()
+  /// or SessionLink::on_reply(), and never after the session has been dropped.
+  ///
+  /// `may_repeat`, if set, is asked before each repetition. If it returns false, `on_reply`
+  /// receives the temporary error.
+  void send(v1::Request request, OnReply on_reply, MayRepeat may_repeat = {});
+  /// Sends a request that is not repeated.
+  void send_once(v1::Request request, OnReply on_reply) {
+    send(std::move(request), std::move(on_reply), [] { return false; });
+  }
   /// Sends the requests that have waited.
-  void poll();
+  void poll() {
+    if (!failed_.empty()) retry_failed();
+    if (!waiting_.empty()) send_waiting();
+  }
   /// Returns when poll() must run to repeat a request.
   TimePoint next_timer() const {
     return failed_.empty() ? TimePoint::max() : failed_.front().retry_at;
@@ -43,13 +58,20 @@ class RequestQueue {
   struct Entry {
     v1::Request request;
     OnReply on_reply;
+    MayRepeat may_repeat;
     std::uint64_t bytes;
+    v1::Reply failure = {};                   // the latest
     TimePoint give_up_at = TimePoint::max();  // set by the first failure
     TimePoint retry_at = {};
   };
   using Entries = std::list<Entry>;
 
-  void on_reply(Entries::iterator entry, v1::Reply& reply);
+  bool may_repeat(const Entry& entry) const;
+  void retry_failed();
+  void send_waiting();
+  void on_reply(Entries::iterator entry, v1::Reply& reply, const SharedBytes& body);
+  /// Removes the entry from `entries`, and passes the reply to its callback.
+  void finish(Entries& entries, Entries::iterator entry, v1::Reply& reply, const SharedBytes& body);
 
   const WireServices& services_;
   WireContext& context_;

@@ -3,6 +3,10 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <utility>
+
+#include "common/base/utf8.h"
+#include "common/crypto/password.h"
 
 namespace segue::router {
 
@@ -10,8 +14,6 @@ namespace {
 
 // Limits each step of closing that waits for the client or for the catalog leader.
 constexpr Duration kClosingStepTimeout = std::chrono::seconds(5);
-// How long an error waits for the confirms of earlier publishes, before it is sent without them.
-constexpr Duration kMaxErrorDelay = std::chrono::seconds(1);
 
 }  // namespace
 
@@ -26,31 +28,32 @@ WireConnection::Progress SessionConnection::poll() {
   const std::uint64_t handled_before = client.input().consumed() + buffer_.offset();
   shared_.begin_turn();
   client.report_written();
-  for (bool progress = true; progress && state_ <= State::kDraining && !shared_.must_yield();) {
+  for (bool again = true; again && state_ != State::kClosed && !shared_.must_yield();) {
     for (SessionLink::Event& event : shared_.link.take_events()) take_event(event);
+    resume();
     shared_.batches.flush();
     shared_.requests.poll();
-    progress = read_input();
-    if (shared_.failure && state_ == State::kRunning) enter(State::kDraining);
+    read_input();
+    const State state = state_;
     const bool wanted_input = wants_input();
     advance();
     shared_.batches.flush();
     shared_.link.flush_settlements();
-    progress |= shared_.link.has_events() || wants_input() != wanted_input;
+    if (is_closing() || shared_.failure) continue_closing();
+    again = shared_.link.has_events() || state_ != state || (!wanted_input && wants_input());
   }
-  continue_closing();
+
   const bool was_backed_up = client.replies_backed_up();
   const bool has_written = client.flush() > 0;
   client.report_written();
   client.allow_input(has_opened_ ? shared_.link.session() : nullptr);
-  return {
-      .yielded = shared_.end_turn() ||
-                 (has_written && (was_backed_up || shared_.awaits_output || !shared_.delivering)),
-      .logged_in = has_opened_,
-      .waits = state_ == State::kReleasing,
-      .finished = state_ == State::kClosed && client.disconnected(),
-      .handled_bytes = client.input().consumed() + buffer_.offset() - handled_before,
-      .next_timer = next_timer()};
+  const bool waited_for_output = was_backed_up || shared_.awaits_output || !shared_.delivering;
+  return {.yielded = shared_.end_turn() || (has_written && waited_for_output),
+          .logged_in = has_opened_,
+          .waits = state_ == State::kReleasing && !shared_.failure,
+          .finished = state_ == State::kClosed && client.disconnected(),
+          .handled_bytes = client.input().consumed() + buffer_.offset() - handled_before,
+          .next_timer = next_timer()};
 }
 
 std::uint64_t SessionConnection::memory_bytes() const {
@@ -60,57 +63,106 @@ std::uint64_t SessionConnection::memory_bytes() const {
 
 // ---- the session
 
-void SessionConnection::log_in(Session::Identity identity, Credentials credentials) {
-  if (Status accepting = router_.core.check_accepting(); !accepting)
-    return shared_.fail(std::move(accepting));
+std::string SessionConnection::unique_name() const {
+  return fmt::format("{}-{:x}-{:x}", profile_.name, router_.incarnation, number_);
+}
+
+Credentials SessionConnection::credentials_or_default(std::string_view user,
+                                                      std::string_view password,
+                                                      const std::string& default_user) const {
+  Credentials credentials{std::string(user), std::string(password), {}};
+  if (!user.empty() || !password.empty()) return credentials;
+  const std::string& certified = shared_.socket.certificate_name();
+  credentials.has_certificate = !certified.empty();
+  credentials.user = credentials.has_certificate ? certified : default_user;
+  credentials.is_default_user = !credentials.has_certificate && !default_user.empty();
+  return credentials;
+}
+
+Status SessionConnection::log_in(Login login) {
+  Credentials& credentials = login.credentials;
+  if (!is_utf8(credentials.user) || credentials.user.size() > kMaxPasswordBytes ||
+      is_oversized_secret(credentials.password)) {
+    return Status(
+        Code::kAccessRefused,
+        "the user name or the password is too long or not UTF-8; a token may have 12 KiB");
+  }
+  SEGUE_RETURN_IF_ERROR(router_.core.check_accepting());
+
+  // The session of a first login vouches for the second one.
+  const Session* const first = shared_.link.session();
+  credentials.verified = first != nullptr && !first->user().empty();
   shared_.link.drop({});
+
+  Session::Identity identity;
+  identity.protocol = profile_.name;
+  identity.dialect = profile_.dialect;
+  identity.max_header_bytes =
+      std::min(profile_.max_header_bytes, router_.config.limits.max_frame_bytes / 2);
+  identity.management = login.vhost.empty();
+  if (!identity.management) identity.producer_id = unique_name();
+  identity.vhost = shared_.vhost = login.vhost;
+  identity.login = shared_.user = credentials.user;
   identity.address = credentials.address = shared_.socket.address();
   identity.ends = shared_.socket.ends();
-  logging_in_ = true;
+  if (login.mechanism.empty()) login.mechanism = credentials.has_certificate ? "EXTERNAL" : "PLAIN";
+  identity.mechanism = std::move(login.mechanism);
+  identity.protocol_version = std::move(login.protocol_version);
+  identity.client_name = std::move(login.client_name);
+  identity.client_properties = std::move(login.client_properties);
+  identity.client_id = std::move(login.client_id);
+
+  logging_in_ = login_holds_input_ = true;
   shared_.link.open(std::move(identity), std::move(credentials),
-                    input_timeout_ == Duration::zero() ? Duration::max() : input_timeout_ / 2);
+                    login.heartbeat == Duration::zero() ? Duration::max() : login.heartbeat);
+  return {};
 }
 
 void SessionConnection::take_event(SessionLink::Event& event) {
+  if (event.delivery) {
+    Result<DeliveredBatch> batch = DeliveredBatch::parse(*event.delivery, event.bodies);
+    if (!batch) return shared_.fail(batch.status());
+    return on_delivery(*batch);
+  }
   v1::RouterFrame& frame = event.frame;
-  if (frame.has_reply()) return shared_.link.on_reply(*frame.mutable_reply(), event.bodies);
-  if (frame.has_settle_ok()) return shared_.link.on_settle_ok(frame.settle_ok().confirm_id());
+  if (frame.has_hello_ok()) return on_session_opened();
   if (frame.has_close()) return on_session_closed(frame.close());
-  if (!frame.has_hello_ok()) return on_session_event(event);
+  if (frame.has_reply()) shared_.link.on_reply(*frame.mutable_reply(), event.bodies);
+  if (frame.has_settle_ok()) shared_.link.on_settle_ok(frame.settle_ok());
+  on_session_frame(frame, event.bodies);
+}
+
+void SessionConnection::on_session_opened() {
   const Session* const session = shared_.link.session();
-  if (session == nullptr || state_ != State::kRunning) return;  // the connection is about to close
+  if (session == nullptr || is_closing()) return;  // the connection is about to close
   if (!session->identity().management) {
     if (Status valid = shared_.socket.verify_certificate(); !valid)
       return shared_.fail(std::move(valid));
     has_opened_ = true;
   }
-  logging_in_ = false;
-  last_input_at_ = router_.time.now;
+  logging_in_ = login_holds_input_ = false;
   on_logged_in();
 }
 
 // ---- input
 
 bool SessionConnection::wants_input() const {
-  return state_ == State::kRunning && !shared_.failure && !logging_in_ && !holds_input() &&
-         !shared_.batches.stalled() && !shared_.requests.backed_up() &&
-         (shared_.socket.disconnected() || !shared_.socket.replies_backed_up());
+  if (is_closing() || shared_.failure) return has_sent_close_ && awaits_close_reply();
+  return !login_holds_input_ && !shared_.batches.stalled() && !shared_.requests.backed_up() &&
+         (shared_.socket.disconnected() || !shared_.socket.replies_backed_up()) && !holds_input();
 }
 
-bool SessionConnection::read_input() {
+void SessionConnection::read_input() {
   const BufferedSocket& client = shared_.socket;
-  bool progress = false;
-  while (wants_input() && !shared_.must_yield()) {
-    if (!read_frame()) {
-      if (client.disconnected() && wants_input()) enter(State::kDraining);
-      break;
-    }
-    progress = true;
-  }
+  const InputBuffer& input = client.input();
+  Step step = Step::kDone;
+  while (step == Step::kDone && !input.unread().empty() && wants_input() && !shared_.must_yield())
+    step = read_frame();
+  if (is_closing()) return;
   // A client may send its frames and disconnect without waiting for the end of its login.
-  if (awaits_verification() && client.disconnected() && client.input().unread().empty())
-    enter(State::kDraining);
-  return progress;
+  const bool has_ended = client.disconnected() && (step != Step::kDone || input.unread().empty()) &&
+                         (logging_in_ ? input.unread().empty() : wants_input());
+  if (has_ended || shared_.failure) enter(State::kDraining);
 }
 
 // ---- timers
@@ -118,39 +170,53 @@ bool SessionConnection::read_input() {
 void SessionConnection::set_heartbeats(Duration send, Duration timeout) {
   heartbeat_interval_ = send;
   input_timeout_ = timeout;
+  last_input_at_ = router_.time.now;
 }
 
 TimePoint SessionConnection::heartbeat_due_at() const {
-  if (heartbeat_interval_ == Duration::zero() || !has_opened_) return TimePoint::max();
+  if (heartbeat_interval_ == Duration::zero() || buffer_.muted() || buffer_.unwritten_bytes() > 0)
+    return TimePoint::max();
   return shared_.socket.last_output_at() + heartbeat_interval_;
 }
 
 TimePoint SessionConnection::input_deadline() const {
-  if (input_timeout_ == Duration::zero() || !has_opened_) return TimePoint::max();
+  if (input_timeout_ == Duration::zero() || is_closing()) return TimePoint::max();
   return last_input_at_ + input_timeout_;
 }
 
-TimePoint SessionConnection::next_timer() const {
-  if (state_ == State::kClosed) return TimePoint::max();
-  if (state_ != State::kRunning || logging_in_) return router_.time.now;
+TimePoint SessionConnection::next_work() const {
   return std::min(
       {heartbeat_due_at(), input_deadline(), shared_.requests.next_timer(), next_deadline()});
 }
 
+TimePoint SessionConnection::next_timer() const {
+  if (awaits_verification()) return router_.time.now;
+  if (!is_closing()) return next_work();
+  if (state_ == State::kClosed) return TimePoint::max();
+  for (const Duration wait : {profile_.max_close_delay, kClosingStepTimeout}) {
+    if (!has_waited(wait)) return std::min(next_work(), entered_at_ + wait);
+  }
+  return next_work();
+}
+
 TimePoint SessionConnection::on_timer() {
   const LoopTime& time = router_.time;
-  if (state_ == State::kClosed || awaits_verification()) return next_timer();
+  if (state_ == State::kClosed) return next_timer();
   // The client's heartbeats cannot arrive while the socket is not read.
-  if (shared_.socket.input_paused() || state_ != State::kRunning) last_input_at_ = time.now;
+  if (shared_.socket.input_paused()) last_input_at_ = time.now;
+  if (is_closing() || next_work() <= time.now) wake();
   if (time.now - time.recent_pause > input_deadline()) {
-    shared_.fail(
-        Status(Code::kTimeout, fmt::format("the client sent nothing for {} ms",
-                                           input_timeout_ / std::chrono::milliseconds(1))));
-  } else if (time.now >= heartbeat_due_at() && buffer_.unwritten_bytes() == 0) {
+    last_input_at_ = time.now;
+    on_silence();
+  } else if (time.now >= heartbeat_due_at()) {
     write_heartbeat();
   }
-  if (next_timer() <= time.now) wake();
   return next_timer();
+}
+
+void SessionConnection::on_silence() {
+  shared_.fail(Status(Code::kTimeout, fmt::format("the client sent nothing for {} ms",
+                                                  input_timeout_ / std::chrono::milliseconds(1))));
 }
 
 // ---- closing
@@ -170,41 +236,55 @@ void SessionConnection::enter(State state) {
   state_ = state;
   entered_at_ = router_.time.now;
   shared_.delivering = false;
-  if (state == State::kDraining) stop_consuming();
+}
+
+bool SessionConnection::is_overdue() const {
+  return has_waited(kClosingStepTimeout);
+}
+
+bool SessionConnection::is_flushed() const {
+  return buffer_.unwritten_bytes() <= kMaxOutputAfterSession || shared_.failure ||
+         shared_.socket.disconnected() || is_overdue();
+}
+
+Step SessionConnection::drain() {
+  const bool is_idle = shared_.link.session() == nullptr ||
+                       (shared_.batches.empty() && (shared_.requests.empty() || is_overdue()));
+  return is_idle && !shared_.link.has_events() && is_flushed() ? Step::kDone : Step::kRetryLater;
 }
 
 void SessionConnection::continue_closing() {
-  if (shared_.failure && state_ == State::kRunning) enter(State::kDraining);
-  const auto has_waited = [&](Duration limit) { return router_.time.now - entered_at_ >= limit; };
-  const BufferedSocket& client = shared_.socket;
+  // The protocol must see the new state in advance() before the session ends.
+  if (state_ == State::kRunning) return enter(State::kDraining);
   if (state_ == State::kDraining) {
-    const bool is_drained = !shared_.link.has_events() &&
-                            (shared_.link.session() == nullptr ||
-                             (shared_.batches.empty() &&
-                              (shared_.requests.empty() || has_waited(kClosingStepTimeout))));
-    const bool is_flushed = buffer_.unwritten_bytes() <= kMaxOutputAfterSession ||
-                            client.disconnected() || has_waited(kClosingStepTimeout);
-    if (shared_.failure && (is_drained || has_waited(kMaxErrorDelay))) close_socket();
-    if (!is_drained || !(is_flushed || shared_.failure)) return;
+    const Step step = drain();
+    const bool is_answer = !shared_.failure && profile_.answers_close;
+    if (!is_answer && (step == Step::kDone || has_waited(profile_.max_close_delay))) send_close();
+    if (step == Step::kRetryLater) return shared_.link.flush_settlements();
     end_session();
     enter(State::kReleasing);
   }
-  // The client may declare its exclusive queues again as soon as it sees the end.
-  if (state_ == State::kReleasing &&
-      (socket_closed_ || client.disconnected() || !shared_.link.is_releasing() ||
-       has_waited(kClosingStepTimeout))) {
-    close_socket();
-    enter(State::kClosed);
-  }
+  if (state_ != State::kReleasing) return;
+  // The client may declare its exclusive queues again as soon as it has the answer to its close.
+  const bool waits = has_sent_close_ ? awaits_close_reply() : shared_.link.is_releasing();
+  if (waits && !shared_.socket.disconnected() && !is_overdue()) return;
+  send_close();
+  close_socket();
+  enter(State::kClosed);
 }
 
 void SessionConnection::end_session() {
-  const std::optional<Status>& failure = shared_.failure;
-  if (failure && shared_.link.id() == SessionId())
-    router_.log.info("client_refused", {{"code", failure->code()}, {"reason", failure->message()}});
-  shared_.link.drop(failure             ? *failure
-                    : closed_by_client_ ? Status(Code::kOk, "closed by the client")
-                                        : Status(Code::kConnectionForced, "the connection ended"));
+  Status reason;  // an abandoned login is not worth logging
+  if (shared_.failure) {
+    reason = *shared_.failure;
+    if (shared_.link.id() == SessionId())
+      router_.log.info("client_refused", {{"code", reason.code()}, {"reason", reason.message()}});
+  } else if (closed_by_client_) {
+    reason = Status(Code::kOk, "closed by the client");
+  } else if (has_opened_) {
+    reason = Status(Code::kConnectionForced, "the connection ended");
+  }
+  shared_.link.drop(reason);
   // No budget covers this memory any more.
   clear();
   shared_.batches.clear();
@@ -212,12 +292,18 @@ void SessionConnection::end_session() {
   if (buffer_.unwritten_bytes() > kMaxOutputAfterSession) shared_.socket.abort();
 }
 
-void SessionConnection::close_socket() {
-  if (std::exchange(socket_closed_, true)) return;
+void SessionConnection::send_close() {
+  if (std::exchange(has_sent_close_, true)) return;
   if (shared_.failure || closed_by_client_)
     write_close(shared_.failure ? &*shared_.failure : nullptr);
+  if (!awaits_close_reply()) close_socket();
+}
+
+void SessionConnection::close_socket() {
+  if (std::exchange(socket_closed_, true)) return;
   // Some clients report an error if their input ends while they finish their own close.
-  shared_.socket.close(/*end_output=*/shared_.failure || !closed_by_client_);
+  const bool is_answered = closed_by_client_ && !shared_.failure && profile_.answers_close;
+  shared_.socket.close(/*end_output=*/!is_answered);
 }
 
 }  // namespace segue::router

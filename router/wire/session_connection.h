@@ -1,89 +1,132 @@
 #pragma once
 
+#include <chrono>
+#include <cstdint>
 #include <functional>
-#include <optional>
+#include <string>
+#include <string_view>
 
-#include "router/wire/request_queue.h"
+#include "common/base/step.h"
+#include "router/wire/delivered_batch.h"
+#include "router/wire/login.h"
 #include "router/wire/wire_context.h"
 
 namespace segue::router {
 
-/// The state that a SessionConnection shares with the parts of its protocol.
-struct SessionContext : WireContext {
-  SessionContext(const WireServices& router, const tcp::SocketEvent& opened, OutputBuffer& buffer,
-                 SessionLink::Owner& owner)
-      : WireContext(router, opened, buffer, owner), requests(router, *this) {}
-
-  /// Makes the connection close with `error`, unless it has already failed.
-  void fail(Status error) {
-    if (!failure) failure = std::move(error);
-  }
-
-  RequestQueue requests;
-  std::optional<Status> failure;
-  /// False once the client has disconnected, or the connection has begun to close. Deliveries must
-  /// then be released instead of written.
-  bool delivering = true;
-  /// True if advance() has more to write once the socket has taken the output.
-  bool awaits_output = false;
+/// The constants that describe a protocol on TCP to SessionConnection.
+struct ProtocolProfile {
+  /// See Session::Identity::protocol.
+  std::string_view name;
+  Dialect dialect;
+  /// Limits the serialized header of a published message, together with limits.max_frame_bytes.
+  std::uint64_t max_header_bytes;
+  /// How long the last frame waits for the confirms of earlier publishes, unless it answers the
+  /// client's own close.
+  Duration max_close_delay = std::chrono::seconds(1);
+  /// True if the broker answers the client's close, which confirms that its work is done.
+  bool answers_close = true;
 };
 
-/// Runs a connection that logs in, exchanges frames and closes: its turns on the event loop, its
+/// Runs a connection of any protocol on TCP: its login, its turns on the event loop, its
 /// heartbeats, and the steps of closing. A subclass supplies the frames. Not thread-safe.
 ///
-/// However a connection ends, the publishes and requests that it has read are carried out first.
+/// However a connection ends, the publishes that it has read are carried out first.
 class SessionConnection : public WireConnection, protected SessionLink::Owner {
  public:
   const BufferedSocket& socket() const final { return shared_.socket; }
   void on_socket_event(tcp::SocketEvent& event) final;
-  Progress poll() final;
+  Progress poll() override;
   TimePoint on_timer() final;
   bool awaits_verification() const final { return logging_in_ && state_ == State::kRunning; }
   void abort() final;
 
  protected:
-  /// `context` and `output` may be constructed later. See WireProtocol::accept() for `on_work`.
-  SessionConnection(const WireServices& services, SessionContext& context, OutputBuffer& output,
+  /// The references must outlive this object, but `context` and `output` may be constructed later.
+  /// See WireProtocol::accept() for `opened` and `on_work`.
+  SessionConnection(const ProtocolProfile& profile, const WireServices& services,
+                    WireContext& context, OutputBuffer& output, const tcp::SocketEvent& opened,
                     std::function<void()> on_work)
-      : router_(services), shared_(context), buffer_(output), on_work_(std::move(on_work)) {}
+      : profile_(profile),
+        router_(services),
+        shared_(context),
+        buffer_(output),
+        number_(opened.id),
+        on_work_(std::move(on_work)) {}
 
   void wake() final { on_work_(); }
   /// An override adds the protocol's own memory.
   std::uint64_t memory_bytes() const override;
 
-  /// Starts a login, in place of an earlier session, and reads no input until it has ended. Fills
-  /// in the client's addresses. Ends with on_logged_in(), or with on_session_closed().
-  void log_in(Session::Identity identity, Credentials credentials);
-  /// Sends a heartbeat when there was no output for `send`, and disconnects a client that is silent
-  /// for `timeout`. Zero disables either. Call before log_in().
+  // ---- logging in
+
+  /// Starts a login, and reads no input until it has ended with on_logged_in() or
+  /// on_session_closed(). Returns ACCESS_REFUSED if the credentials are malformed, and
+  /// CONNECTION_FORCED if the router is stopping.
+  ///
+  /// A protocol that reports a wrong password before the client names its virtual host logs in
+  /// twice, first without a virtual host. The password is checked only the first time.
+  Status log_in(Login login);
+  /// Lets the handshake continue although the current login has not ended.
+  void read_during_login() { login_holds_input_ = false; }
+  /// Returns the given credentials. If both are empty, returns those of the client's certificate,
+  /// or else of `default_user`.
+  Credentials credentials_or_default(std::string_view user, std::string_view password,
+                                     const std::string& default_user) const;
+  /// Returns true once the login to a virtual host has succeeded.
+  bool has_opened() const { return has_opened_; }
+  /// Returns a name that no other connection to the cluster has.
+  std::string unique_name() const;
+  /// From now on, calls write_heartbeat() when there was no output for `send`, and on_silence()
+  /// when there was no input for `timeout`. Zero disables either.
   void set_heartbeats(Duration send, Duration timeout);
+
+  // ---- closing
+
   /// Begins to close at the client's request. No further input is read.
   void close_gracefully();
-  /// Returns true once a session that is not a management session has opened.
-  bool has_opened() const { return has_opened_; }
+  bool closed_by_client() const { return closed_by_client_; }
+  bool is_closing() const { return state_ != State::kRunning; }
+  /// Returns true if the current step of closing must wait no longer for the client or a node.
+  bool is_overdue() const;
+  /// Returns true unless the session should stay until the client has read more of its output.
+  bool is_flushed() const;
 
-  /// Handles the next frame of the input. Returns false if it is incomplete, or must wait.
-  virtual bool read_frame() = 0;
-  /// Returns true while the protocol cannot take another frame, for example during a request.
-  virtual bool holds_input() const { return false; }
+  // ---- what a protocol supplies, in the order in which poll() calls it
+
   virtual void on_logged_in() = 0;
   /// Reports that the session core has refused the login or ended the session. An override must
-  /// pass the reason to SessionContext::fail(), which closes the connection.
+  /// pass the reason to WireContext::fail(), which closes the connection.
   virtual void on_session_closed(const v1::Close& close) = 0;
-  /// Receives deliveries, confirms, returns and cancellations.
-  virtual void on_session_event(SessionLink::Event& event) = 0;
+  virtual void on_delivery(DeliveredBatch& batch) = 0;
+  /// Receives the session's other frames, such as confirms, returns and cancellations. The callback
+  /// for a reply has already run.
+  virtual void on_session_frame(v1::RouterFrame& frame, const SharedBytes& bodies) = 0;
+  /// Does the work that can let the input continue.
+  virtual void resume() {}
+  /// Returns true while the protocol cannot take another frame, for example during a request.
+  virtual bool holds_input() const { return false; }
+  /// Handles the next frame of the input. Returns kRetryLater if the frame is incomplete, or if it
+  /// must wait until holds_input() is false again.
+  virtual Step read_frame() = 0;
   /// Does the work that events and frames have caused. Runs at least once in each poll(), before
-  /// the settlements are flushed.
+  /// the publishes and settlements are flushed. Must cancel the consumers of a connection that is
+  /// slow to close, so that others get the messages meanwhile.
   virtual void advance() = 0;
-  /// Returns when advance() must run even without an event.
-  virtual TimePoint next_deadline() const { return TimePoint::max(); }
-  virtual void write_heartbeat() = 0;
-  /// Cancels the consumers, so that others get the messages while the connection closes.
-  virtual void stop_consuming() = 0;
-  /// Frees the protocol's state after the session has been dropped.
-  virtual void clear() = 0;
+  /// Finishes the work of a closing connection. The session ends when this returns kDone. By
+  /// default, waits for the publishes, the requests and the output.
+  virtual Step drain();
   /// Writes the last frame. `error` is null after close_gracefully().
   virtual void write_close(const Status* error) = 0;
+  /// Returns true while the client must answer write_close(). read_frame() then gets its input.
+  virtual bool awaits_close_reply() const { return false; }
+  /// Frees the protocol's state after the session has been dropped.
+  virtual void clear() = 0;
+
+  /// Returns when poll() must run even without an event.
+  virtual TimePoint next_deadline() const { return TimePoint::max(); }
+  virtual void write_heartbeat() {}
+  /// By default, fails the connection with TIMEOUT.
+  virtual void on_silence();
 
  private:
   enum class State {
@@ -94,29 +137,41 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   };
 
   void take_event(SessionLink::Event& event);
+  void on_session_opened();
   bool wants_input() const;
-  /// Returns true if it has handled anything.
-  bool read_input();
+  void read_input();
+
   TimePoint heartbeat_due_at() const;
   TimePoint input_deadline() const;
+  /// Returns when a heartbeat, a request or the protocol next has work.
+  TimePoint next_work() const;
   TimePoint next_timer() const;
+
   void enter(State state);
+  bool has_waited(Duration time) const { return router_.time.now - entered_at_ >= time; }
   void continue_closing();
   void end_session();
+  /// Writes the last frame, if any. Closes the socket unless the client must answer that frame.
+  void send_close();
   void close_socket();
 
+  const ProtocolProfile& profile_;
   const WireServices& router_;
-  SessionContext& shared_;
+  WireContext& shared_;
   OutputBuffer& buffer_;
+  const std::uint64_t number_;
   const std::function<void()> on_work_;
+
   State state_ = State::kRunning;
   TimePoint entered_at_;
   TimePoint last_input_at_;
   Duration heartbeat_interval_{};
   Duration input_timeout_{};
   bool logging_in_ = false;
+  bool login_holds_input_ = false;
   bool has_opened_ = false;
   bool closed_by_client_ = false;
+  bool has_sent_close_ = false;
   bool socket_closed_ = false;
 };
 

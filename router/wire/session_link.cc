@@ -142,7 +142,10 @@ void SessionLink::settle(std::uint64_t consumer, NumberRange tags, v1::Outcome o
 }
 
 void SessionLink::flush_settlements(std::function<void()> done) {
-  if (settlements_.empty()) return done ? done() : void();
+  if (settlements_.empty()) {
+    if (done) done();
+    return;
+  }
   const auto shared = done ? std::make_shared<std::function<void()>>(std::move(done)) : nullptr;
   for (auto& [consumer, settle] : std::exchange(settlements_, {})) {
     if (session() == nullptr) return;
@@ -155,8 +158,9 @@ void SessionLink::flush_settlements(std::function<void()> done) {
   }
 }
 
-void SessionLink::on_settle_ok(std::uint64_t confirm_id) {
-  const auto confirmation = confirmations_.extract(confirm_id);
+void SessionLink::on_settle_ok(const v1::SettleOk& result) {
+  if (result.has_error()) ++settle_errors_;
+  const auto confirmation = confirmations_.extract(result.confirm_id());
   if (confirmation && confirmation.mapped().use_count() == 1) (*confirmation.mapped())();
 }
 

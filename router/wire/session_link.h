@@ -87,7 +87,9 @@ class SessionLink {
   void flush_settlements() {
     if (!settlements_.empty()) flush_settlements(nullptr);
   }
-  void on_settle_ok(std::uint64_t confirm_id);
+  void on_settle_ok(const v1::SettleOk& result);
+  /// Returns how many of the settlements with a `done` callback have failed so far.
+  std::uint64_t settle_errors() const { return settle_errors_; }
 
   // ---- delivery flow control
 
@@ -123,6 +125,7 @@ class SessionLink {
   std::map<std::uint64_t, v1::Settle> settlements_;  // by consumer
   /// By confirm id. The settlements of one flush share a callback, which the last one runs.
   std::map<std::uint64_t, std::shared_ptr<std::function<void()>>> confirmations_;
+  std::uint64_t settle_errors_ = 0;
   std::list<Unwritten> unwritten_;
   std::uint64_t unwritten_bytes_ = 0;
 };

@@ -1,10 +1,15 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
 
 #include "router/catalog/catalog_view.h"
 #include "router/wire/buffered_socket.h"
 #include "router/wire/publish_batches.h"
+#include "router/wire/request_queue.h"
 #include "router/wire/session_link.h"
 
 namespace segue::router {
@@ -20,7 +25,18 @@ class WireContext {
       : link(services.core, services.config.limits, owner),
         batches(services.core, services.config.limits, link),
         socket(opened, services, output, link, min_read_ahead),
+        requests(services, *this),
         catalog_(services.catalog) {}
+
+  /// Makes the connection close with `error`, unless it has already failed.
+  void fail(Status error) {
+    if (!failure) failure = std::move(error);
+  }
+
+  /// Returns the queue from the router's copy of the catalog, or null.
+  const v1::QueueDefinition* find_queue(std::string_view name) const {
+    return catalog_.state().find_queue(vhost, name);
+  }
 
   /// Call at the start of WireConnection::poll().
   void begin_turn() { work_limit_ = catalog_.state().users().work() + kWorkPerTurn; }
@@ -40,6 +56,17 @@ class WireContext {
   SessionLink link;
   PublishBatches batches;
   BufferedSocket socket;
+  RequestQueue requests;
+
+  /// The virtual host and the user name that the client has given in its login.
+  std::string vhost;
+  std::string user;
+  std::optional<Status> failure;
+  /// False once the client has disconnected, or the connection has begun to close. Deliveries must
+  /// then be released instead of written.
+  bool delivering = true;
+  /// True if the protocol has more to write once the socket has taken the output.
+  bool awaits_output = false;
 
  private:
   /// About 10 ms of expensive permission checks. See Users::work().

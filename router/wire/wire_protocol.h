@@ -37,7 +37,8 @@ struct WireServices {
 };
 
 /// Translates between one client's socket and the session core. Events only record their data, and
-/// poll() does the work. Does no I/O, and is not thread-safe.
+/// poll() does the work. SessionConnection implements it for all protocols. Does no I/O, and is not
+/// thread-safe.
 class WireConnection {
  public:
   /// The connection's state after poll().

@@ -2,6 +2,8 @@
 
 #include <fmt/core.h>
 
+#include <tuple>
+
 #include "router/protocols/amqp/errors.h"
 #include "router/rabbitmq/strings.h"
 
@@ -28,7 +30,8 @@ void Channel::on_frame(const Frame& frame) {
                            number_, describe_frame(frame.type))));
   }
   if (frame.type == Frame::Type::kMethod) return on_method(frame.payload);
-  frame.type == Frame::Type::kHeader ? on_header(frame.payload) : on_body(frame.payload);
+  if (frame.type == Frame::Type::kHeader) return on_header(frame.payload);
+  on_body(frame.payload);
 }
 
 void Channel::on_method(std::string_view payload) {
@@ -81,7 +84,8 @@ void Channel::submit(std::string_view payload, const Content& content) {
   // The frequent methods never wait, so they need no copy.
   const bool frequent =
       method->id() == MethodId::kBasicPublish || method->id() == MethodId::kBasicAck;
-  if (frequent && commands_.empty() && !failure_ && execute(*method, content)) return;
+  if (frequent && commands_.empty() && !failure_ && execute(*method, content) == Step::kDone)
+    return;
   const Command& queued =
       commands_.emplace_back(Command{std::string(payload), std::string(content.properties),
                                      std::string(content.body), content.body_size});
@@ -93,16 +97,14 @@ void Channel::run() {
   if (open_) open_->publisher().flush_confirms();
   // A consumer that is being started must be registered even after a failure, to be cancelled.
   const auto may_run = [&] { return !context_.failure || (open_ && open_->is_mid_request()); };
-  while (may_run() && continue_closing() && !commands_.empty()) {
+  while (may_run() && continue_closing() == Step::kDone && !commands_.empty()) {
     if (context_.must_yield()) {
       context_.runnable.insert(number_);
       break;
     }
     const Command& command = commands_.front();
-    if (!execute(Method::parse(command.method).value(),
-                 {command.properties, command.body, command.body_size})) {
-      break;
-    }
+    const Content content{command.properties, command.body, command.body_size};
+    if (execute(Method::parse(command.method).value(), content) == Step::kRetryLater) break;
     context_.queued_bytes -= command.memory_bytes();
     commands_.pop_front();
   }
@@ -113,35 +115,39 @@ void Channel::run() {
     context_.runnable.insert(number_);
 }
 
-bool Channel::execute(const Method& method, const Content& content) {
+Step Channel::execute(const Method& method, const Content& content) {
   if (class_of(method.id()) == kConnectionClass) {
     fail(Status(Code::kChannelError, fmt::format("{} is valid only on channel 0", method.name())),
          method.id());
-    return true;
+    return Step::kDone;
   }
-  if (state_ != State::kOpen) return execute_unopened(method);
+  if (state_ != State::kOpen) {
+    execute_unopened(method);
+    return Step::kDone;
+  }
   if (method.id() == MethodId::kChannelOpen) {
     fail(Status(Code::kChannelError, "second 'channel.open' seen"), method.id());
-    return true;
+    return Step::kDone;
   }
   if (method.id() == MethodId::kChannelClose) {
-    if (!open_->tear_down()) return false;
+    if (open_->tear_down() == Step::kRetryLater) return Step::kRetryLater;
     open_.reset();
     state_ = State::kClosed;
     context_.output.method(number_, MethodId::kChannelCloseOk);
-    return true;
+    return Step::kDone;
   }
-  const Result<bool> done = open_->execute(method, content);
-  if (!done) fail(done.status(), method.id());
-  return !done || *done;
+  const Result<Step> step = open_->execute(method, content);
+  if (step) return *step;
+  fail(step.status(), method.id());
+  return Step::kDone;
 }
 
-bool Channel::execute_unopened(const Method& method) {
+void Channel::execute_unopened(const Method& method) {
   if (method.id() == MethodId::kChannelCloseOk) {
     // This also arrives on a closed channel if both sides have closed it at the same time.
     state_ = State::kClosed;
   } else if (state_ == State::kClosing) {
-    if (method.id() != MethodId::kChannelClose) return true;
+    if (method.id() != MethodId::kChannelClose) return;
     context_.output.method(number_, MethodId::kChannelCloseOk);
     state_ = State::kClosed;
   } else if (method.id() == MethodId::kChannelOpen) {
@@ -149,7 +155,6 @@ bool Channel::execute_unopened(const Method& method) {
   } else {
     fail(Status(Code::kChannelError, "expected 'channel.open'"), method.id());
   }
-  return true;
 }
 
 Status Channel::start() {
@@ -168,21 +173,25 @@ Status Channel::start() {
 
 void Channel::fail(const Status& error, MethodId cause) {
   if (!is_channel_error(error.code())) return context_.fail(error, cause);
-  if (state_ == State::kOpen && !failure_) failure_ = Failure{error, cause};
+  if (state_ == State::kOpen && !failure_) {
+    failure_ = Failure{error, cause};
+    open_->stop_repeating();
+  }
   context_.runnable.insert(number_);
 }
 
 void Channel::stop_consuming(bool input_ended) {
   if (!open_) return;
   const bool commands_ended = context_.failure || (input_ended && commands_.empty());
-  commands_ended ? open_->tear_down() : open_->consumers().cancel_all();
+  // The connection calls this again in each turn, and does not wait for the result.
+  std::ignore = commands_ended ? open_->tear_down() : open_->consumers().cancel_all();
 }
 
-bool Channel::continue_closing() {
+Step Channel::continue_closing() {
   if (failure_) {
-    if (open_->is_mid_request()) return true;
+    if (open_->is_mid_request()) return Step::kDone;
     // The client learns the outcome of its earlier publishes first.
-    if (open_->has_unanswered_publishes()) return false;
+    if (open_->has_unanswered_publishes()) return Step::kRetryLater;
     open_->publisher().flush_confirms();
     context_.output.close(number_, failure_->error, failure_->cause);
     context_.services.log.info("amqp_channel_closed", {{"session", context_.link.id()},
@@ -192,10 +201,10 @@ bool Channel::continue_closing() {
     state_ = State::kClosing;
     open_->consumers().mute();
   }
-  if (state_ != State::kClosing || !open_) return true;
-  if (!open_->tear_down()) return false;
+  if (state_ != State::kClosing || !open_) return Step::kDone;
+  if (open_->tear_down() == Step::kRetryLater) return Step::kRetryLater;
   open_.reset();
-  return true;
+  return Step::kDone;
 }
 
 std::uint64_t Channel::memory_bytes() const {

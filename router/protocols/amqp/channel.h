@@ -44,6 +44,11 @@ class Channel {
     kOpen,
     kClosing,  // the broker has sent channel.close, and ignores methods until the client answers
   };
+  /// An error and the method that caused it.
+  struct Failure {
+    Status error;
+    MethodId cause;
+  };
   /// A method frame's payload, and for basic.publish its content.
   struct Command {
     std::string method;
@@ -60,13 +65,13 @@ class Channel {
   void on_header(std::string_view payload);
   void on_body(std::string_view payload);
   void submit(std::string_view method, const Content& content);
-  /// Returns false if the method must be executed again later.
-  bool execute(const Method& method, const Content& content);
-  bool execute_unopened(const Method& method);
+  /// See OpenChannel::execute().
+  Step execute(const Method& method, const Content& content);
+  void execute_unopened(const Method& method);
   /// Carries out channel.open.
   Status start();
-  /// Sends the pending channel.close and tears the channel down. Returns false while that waits.
-  bool continue_closing();
+  /// Sends the pending channel.close and tears the channel down.
+  Step continue_closing();
 
   Context& context_;
   const ChannelNumber number_;

@@ -35,13 +35,12 @@ void ChannelTable::on_timed_out(const v1::ConsumerCancelled& notice) {
                      MethodId::kNone);
 }
 
-void ChannelTable::on_event(SessionLink::Event& event) {
-  v1::RouterFrame& frame = event.frame;
-  if (event.delivery) {
-    Consumers* const consumers = consumers_of(event.delivery->consumer());
-    if (consumers != nullptr) consumers->on_delivery(*event.delivery, event.bodies);
-  } else if (frame.has_reply()) {
-    context_.link.on_reply(*frame.mutable_reply(), event.bodies);
+void ChannelTable::on_delivery(const DeliveredBatch& batch) {
+  if (Consumers* const consumers = consumers_of(batch.consumer())) consumers->on_delivery(batch);
+}
+
+void ChannelTable::on_session_frame(const v1::RouterFrame& frame, const SharedBytes& bodies) {
+  if (frame.has_reply()) {
     // The next event may be a delivery to the consumer that this reply starts.
     run();
   } else if (frame.has_confirm()) {
@@ -54,9 +53,7 @@ void ChannelTable::on_event(SessionLink::Event& event) {
         });
   } else if (frame.has_return_message()) {
     Channel& channel = channels_.at(context_.batches.channel_of(frame.return_message().seq()));
-    channel.open().publisher().on_return(frame.return_message(), event.bodies.view());
-  } else if (frame.has_settle_ok()) {
-    context_.link.on_settle_ok(frame.settle_ok().confirm_id());
+    channel.open().publisher().on_return(frame.return_message(), bodies.view());
   } else if (frame.consumer_cancelled().timed_out_tag() != 0) {
     on_timed_out(frame.consumer_cancelled());
   } else if (frame.has_consumer_cancelled()) {
@@ -65,15 +62,20 @@ void ChannelTable::on_event(SessionLink::Event& event) {
   }
 }
 
-bool ChannelTable::run() {
-  if (context_.runnable.empty()) return false;
-  for (const ChannelNumber number : std::exchange(context_.runnable, {})) {
-    const auto entry = channels_.find(number);
-    if (entry == channels_.end()) continue;
-    entry->second.run();
-    if (entry->second.unused()) channels_.erase(entry);
+void ChannelTable::run() {
+  if (!context_.awaiting_output.empty() &&
+      (!context_.delivering || !context_.socket.replies_backed_up())) {
+    context_.runnable.merge(std::exchange(context_.awaiting_output, {}));
   }
-  return true;
+  while (!context_.runnable.empty()) {
+    for (const ChannelNumber number : std::exchange(context_.runnable, {})) {
+      const auto entry = channels_.find(number);
+      if (entry == channels_.end()) continue;
+      entry->second.run();
+      if (entry->second.unused()) channels_.erase(entry);
+    }
+    if (context_.must_yield()) break;
+  }
 }
 
 void ChannelTable::stop_consuming(bool input_ended) {

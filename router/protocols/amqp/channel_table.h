@@ -15,10 +15,11 @@ class ChannelTable {
 
   /// Requires a channel number other than 0.
   void on_frame(const Frame& frame);
-  /// Ignores events that concern the whole connection.
-  void on_event(SessionLink::Event& event);
-  /// Runs the runnable channels. Returns false if there were none.
-  bool run();
+  void on_delivery(const DeliveredBatch& batch);
+  /// Ignores frames that concern the whole connection.
+  void on_session_frame(const v1::RouterFrame& frame, const SharedBytes& bodies);
+  /// Runs the runnable channels, until none is left or the connection's turn ends.
+  void run();
   /// Calls Channel::stop_consuming() on every channel.
   void stop_consuming(bool input_ended);
   /// Destroys all channels. Requires that the session has been dropped.

@@ -22,27 +22,24 @@ constexpr std::uint64_t kMaxOutputForReply = 256 << 10;
 }  // namespace
 
 bool reports_delivery_count(const Context& context, const std::string& queue) {
-  const auto* found = context.services.catalog.state().find_queue(context.client.vhost, queue);
+  const auto* found = context.find_queue(queue);
   return found != nullptr && is_quorum(*found);
 }
 
 bool names_stream(const Context& context, std::string_view queue) {
-  const auto* found = context.services.catalog.state().find_queue(context.client.vhost, queue);
+  const auto* found = context.find_queue(queue);
   return found != nullptr && is_stream(*found);
 }
 
 // ---- starting and cancelling
 
-std::string Consumers::tag_for(const Method& consume, std::uint64_t number) const {
-  const std::string_view tag = consume.bytes("consumer-tag");
-  if (!tag.empty()) return std::string(tag);
-  return fmt::format("amq.ctag-{:016x}{:06x}", context_.link.id().value, number);
-}
-
 Status Consumers::make_request(const Method& consume, const std::string& queue,
                                v1::Request& request) {
-  const std::uint64_t number = context_.link.new_consumer_number();
-  const std::string tag = tag_for(consume, number);
+  std::string& tag = starting_tag_ = consume.bytes("consumer-tag");
+  if (tag.empty()) {
+    tag = fmt::format("amq.ctag-{:016x}{:06x}", context_.link.id().value,
+                      context_.link.new_consumer_number());
+  }
   if (numbers_.contains(tag)) {
     return Status(Code::kNotAllowed, "attempt to reuse consumer tag " + in_quotes(tag));
   }
@@ -57,7 +54,6 @@ Status Consumers::make_request(const Method& consume, const std::string& queue,
   }
   v1::Consume& wanted = *request.mutable_consume();
   wanted.set_queue(queue);
-  wanted.set_consumer(number);
   wanted.set_tag(printable(tag));
   wanted.set_channel(channel_);
   wanted.set_prefetch_count(own_limit_);
@@ -70,12 +66,11 @@ Status Consumers::make_request(const Method& consume, const std::string& queue,
 const std::string& Consumers::on_started(const Method& consume, const std::string& queue,
                                          const v1::ConsumeOk& started) {
   const std::uint64_t number = started.consumer();
-  const Consumer& consumer = consumers_[number] = {tag_for(consume, number), consume.flag("no-ack"),
+  const Consumer& consumer = consumers_[number] = {std::move(starting_tag_), consume.flag("no-ack"),
                                                    reports_delivery_count(context_, queue)};
   numbers_[consumer.tag] = number;
   context_.consumer_channels[number] = channel_;
-  const auto* definition =
-      context_.services.catalog.state().find_queue(context_.client.vhost, queue);
+  const auto* definition = context_.find_queue(queue);
   if (definition != nullptr && definition->auto_delete())
     context_.auto_delete_consumers.insert(number);
   if (is_reply_queue(queue)) {
@@ -86,41 +81,33 @@ const std::string& Consumers::on_started(const Method& consume, const std::strin
   return consumer.tag;
 }
 
-bool Consumers::can_request() {
-  if (context_.link.can_request()) return true;
-  context_.sleeping.insert(channel_);
-  return false;
-}
-
 void Consumers::start_cancel(std::uint64_t number, bool hand_over) {
-  Consumer& consumer = consumers_.at(number);
-  if (consumer.cancelling || !can_request()) return;
-  consumer.cancelling = true;
+  if (std::exchange(consumers_.at(number).cancelling, true)) return;
   v1::Request request;
   request.mutable_cancel()->set_consumer(number);
   request.mutable_cancel()->set_hand_over(hand_over);
   ++requests_;
   // An error means that the consumer has already ended.
-  context_.link.request(request, [this, number](v1::Reply&, const SharedBytes&) {
+  context_.requests.send_once(std::move(request), [this, number](v1::Reply&, const SharedBytes&) {
     --requests_;
     remove(number);
     context_.runnable.insert(channel_);
   });
 }
 
-bool Consumers::cancel(std::string_view tag) {
+Step Consumers::cancel(std::string_view tag) {
   const auto found = numbers_.find(tag);
-  if (found == numbers_.end()) return true;
+  if (found == numbers_.end()) return Step::kDone;
   context_.link.flush_settlements();
   start_cancel(found->second, /*hand_over=*/true);
-  return false;
+  return Step::kRetryLater;
 }
 
-bool Consumers::cancel_all() {
+Step Consumers::cancel_all() {
   for (const auto& [number, consumer] : consumers_) start_cancel(number, /*hand_over=*/false);
-  if (!consumers_.empty() || requests_ > 0) return false;
+  if (!consumers_.empty() || requests_ > 0) return Step::kRetryLater;
   set_prefetch(0, /*global=*/true);  // a later channel may have the same number
-  return true;
+  return Step::kDone;
 }
 
 void Consumers::on_cancelled(std::uint64_t number) {
@@ -144,12 +131,10 @@ void Consumers::remove(std::uint64_t number) {
 
 // ---- deliveries
 
-void Consumers::on_delivery(v1::RawDeliver& raw, const SharedBytes& bodies) {
-  const Result<DeliveredBatch> delivery = DeliveredBatch::parse(raw, bodies);
-  if (!delivery) return context_.fail(delivery.status());
-  if (!muted_ && context_.delivering) return write(*delivery);
-  if (consumers_.at(raw.consumer()).no_ack) return;
-  context_.link.settle(raw.consumer(), delivery->tags_from(0), v1::OUTCOME_RELEASE,
+void Consumers::on_delivery(const DeliveredBatch& delivery) {
+  if (!muted_ && context_.delivering) return write(delivery);
+  if (consumers_.at(delivery.consumer()).no_ack) return;
+  context_.link.settle(delivery.consumer(), delivery.tags_from(0), v1::OUTCOME_RELEASE,
                        /*unseen=*/true);
 }
 
@@ -164,7 +149,7 @@ void Consumers::write(const DeliveredBatch& delivery) {
                  count * kDeliveryFrameBytes);
   for (std::uint32_t message = 0; message < count; ++message) {
     const auto header = context_.services.deliveries.convert(
-        messages.header(message), context_.client.vhost,
+        messages.header(message), context_.vhost,
         consumer.reports_count ? std::optional(delivery.delivery_count(message)) : std::nullopt,
         output.max_property_bytes(), delivery.offset(message));
     output.method(channel_, MethodId::kBasicDeliver,
@@ -179,7 +164,7 @@ void Consumers::write(const DeliveredBatch& delivery) {
 bool Consumers::take_reply(std::string_view vhost, std::string_view serialized_header,
                            const v1::MessageHeader& header, std::string_view body,
                            bool follows_publishes) {
-  if (vhost != context_.client.vhost) return false;
+  if (vhost != context_.vhost) return false;
   FrameWriter& output = context_.output;
   const v1::Properties& properties = header.properties();
   const bool needs_routing = !header.extra_routing_keys().empty() || properties.delay_ms() != 0 ||

@@ -39,19 +39,19 @@ class Consumers {
   bool take_reply(std::string_view vhost, std::string_view serialized_header,
                   const v1::MessageHeader& header, std::string_view body, bool follows_publishes);
 
-  /// These cancel consumers. They return true once that is complete. Otherwise the channel becomes
+  /// These cancel consumers. They return kDone once that is complete. Otherwise the channel becomes
   /// runnable later, and must call again.
   ///
   /// After cancel(), the successor of a single active consumer starts at once. After cancel_all(),
   /// it waits for the requeued deliveries.
-  bool cancel(std::string_view tag);
-  bool cancel_all();
+  Step cancel(std::string_view tag);
+  Step cancel_all();
   /// Handles a cancellation by the broker.
   void on_cancelled(std::uint64_t number);
   /// Stops writing to the client, because the broker has closed the channel.
   void mute() { muted_ = true; }
 
-  void on_delivery(v1::RawDeliver& delivery, const SharedBytes& bodies);
+  void on_delivery(const DeliveredBatch& delivery);
 
   std::uint64_t memory_bytes() const { return sizeof(Consumer) * 4 * consumers_.size(); }
   /// Sets the number of consumers and the prefetch limits in `channel`.
@@ -65,8 +65,6 @@ class Consumers {
     bool cancelling = false;
   };
 
-  std::string tag_for(const Method& consume, std::uint64_t number) const;
-  bool can_request();
   void write(const DeliveredBatch& delivery);
   void start_cancel(std::uint64_t number, bool hand_over);
   void remove(std::uint64_t number);
@@ -78,6 +76,7 @@ class Consumers {
   std::uint32_t shared_limit_ = 0;
   std::map<std::uint64_t, Consumer> consumers_;  // by number
   std::map<std::string, std::uint64_t, std::less<>> numbers_;
+  std::string starting_tag_;  // of the consumer whose request is under way
   std::uint64_t reply_consumer_ = 0;
   std::string reply_address_;
   std::size_t requests_ = 0;

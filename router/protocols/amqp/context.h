@@ -2,14 +2,13 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <set>
 #include <string>
 
 #include "router/protocols/amqp/frames.h"
 #include "router/protocols/amqp/message_headers.h"
 #include "router/rabbitmq/client_info.h"
-#include "router/wire/wire_context.h"
+#include "router/wire/session_connection.h"
 
 namespace segue::router::amqp {
 
@@ -25,14 +24,6 @@ struct Services : WireServices {
   std::map<std::string, Consumers*, std::less<>> requesters = {};
 };
 
-/// An error and the method that caused it.
-struct Failure {
-  Status error;
-  MethodId cause = MethodId::kNone;
-  /// True if the socket is closed without connection.close.
-  bool silent = false;
-};
-
 /// The state that a connection shares with its channels.
 struct Context : WireContext {
   Context(Services& shared, const tcp::SocketEvent& opened, SessionLink::Owner& owner)
@@ -40,20 +31,20 @@ struct Context : WireContext {
 
   /// Makes the connection close with `error`, unless it has already failed.
   void fail(Status error, MethodId cause = MethodId::kNone) {
-    if (!failure) failure = Failure{std::move(error), cause};
+    if (!failure) failed_method = cause;
+    WireContext::fail(std::move(error));
   }
 
   Services& services;
   rabbitmq::ClientInfo client;
   FrameWriter output;
-  std::optional<Failure> failure;
-  /// False once the connection has begun to close.
-  bool delivering = true;
+  MethodId failed_method = MethodId::kNone;  // the cause of `failure`
+
   std::map<std::uint64_t, ChannelNumber> consumer_channels;  // by consumer number
   std::set<std::uint64_t> auto_delete_consumers;             // the consumers of auto-delete queues
-  /// The channels to run in this loop iteration, and those to run at the next tick.
+  /// The channels to run in this turn, and those to run once the client has read its replies.
   std::set<ChannelNumber> runnable;
-  std::set<ChannelNumber> sleeping;
+  std::set<ChannelNumber> awaiting_output;
   /// The size of the methods that wait for an earlier method of their channel.
   std::uint64_t queued_bytes = 0;
 };

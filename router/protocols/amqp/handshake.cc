@@ -32,7 +32,7 @@ Status read_start_ok(const Method& method, const std::string& certificate_name,
   rabbitmq::Fields properties;
   SEGUE_RETURN_IF_ERROR(rabbitmq::read_table(method.bytes("client-properties"), properties));
   rabbitmq::read_client_properties(properties, client);
-  client.mechanism = method.bytes("mechanism");
+  client.login.mechanism = method.bytes("mechanism");
   Status status = rabbitmq::read_credentials(method.bytes("response"), certificate_name, client);
   if (status.code() == Code::kNotImplemented) return Status(kCommandInvalid, status.message());
   return status;

@@ -17,8 +17,8 @@ struct Tuning {
 /// Writes connection.start. `has_certificate` is true if the client has presented one.
 void write_start(FrameWriter& output, const ClusterConfig& config, bool has_certificate);
 
-/// Reads the client's properties and credentials. Returns ACCESS_REFUSED if the credentials are
-/// unusable, and COMMAND_INVALID for an unknown mechanism.
+/// Reads the client's properties and credentials. Returns ACCESS_REFUSED if they are
+/// malformed, and COMMAND_INVALID for an unknown mechanism.
 Status read_start_ok(const Method& method, const std::string& certificate_name,
                      rabbitmq::ClientInfo& client);
 

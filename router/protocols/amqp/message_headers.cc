@@ -3,8 +3,6 @@
 #include <fmt/core.h>
 
 #include "common/base/utf8.h"
-#include "common/catalog/user_tags.h"
-#include "common/messages/redrive.h"
 #include "common/names/rabbitmq_names.h"
 #include "common/names/reply_queue.h"
 #include "common/rules/queue_arguments.h"
@@ -13,6 +11,7 @@
 #include "router/publish/extra_keys.h"
 #include "router/rabbitmq/fields.h"
 #include "router/rabbitmq/properties.h"
+#include "router/rabbitmq/rules.h"
 #include "router/rabbitmq/wording.h"
 
 namespace segue::router::amqp {
@@ -60,7 +59,7 @@ Result<std::string_view> PublishConverter::convert(const Sender& sender, const M
     return std::string_view(serialized_);
   }
   reusable_ = false;
-  SEGUE_RETURN_IF_ERROR(read_header(sender, publish, properties));
+  SEGUE_RETURN_IF_ERROR(read_header(publish, properties));
   const bool wants_reply = is_reply_queue(header_.properties().reply_to());
   if (wants_reply) {
     if (sender.reply_address.empty()) return refused_publish("fast reply consumer does not exist");
@@ -75,8 +74,7 @@ Result<std::string_view> PublishConverter::convert(const Sender& sender, const M
   return std::string_view(serialized_);
 }
 
-Status PublishConverter::read_header(const Sender& sender, const Method& publish,
-                                     std::string_view properties) {
+Status PublishConverter::read_header(const Method& publish, std::string_view properties) {
   // Clear() on the header would free its properties.
   header_.mutable_properties()->Clear();
   header_.clear_extra_routing_keys();
@@ -89,19 +87,6 @@ Status PublishConverter::read_header(const Sender& sender, const Method& publish
   }
   SEGUE_RETURN_IF_ERROR(rabbitmq::read_properties(properties, *header_.mutable_properties()));
   if (header_.exchange() == kEnqueueExchange) SEGUE_RETURN_IF_ERROR(read_original_route(header_));
-  const std::string& user = header_.properties().user_id();
-  const auto may_impersonate = [&] {
-    if (!header_.direct_queue().empty()) return true;  // which requires an administrator
-    const v1::UserDefinition* const account = core_.account_of(sender.session);
-    return account != nullptr && has_role(*account, kImpersonatorTag);
-  };
-  if (!user.empty() && user != sender.login && !may_impersonate()) {
-    Status refusal =
-        refused_publish(fmt::format("user_id property set to {} but authenticated user was {}",
-                                    in_quotes(user), in_quotes(sender.login)));
-    core_.audit().on_refused(sender.session, "publish", header_.exchange(), refusal);
-    return refusal;
-  }
   if (header_.properties().headers().empty()) return {};
   SEGUE_RETURN_IF_ERROR(read_extra_keys(header_));
   if (header_.properties().headers().contains("BCC")) {
@@ -124,18 +109,14 @@ DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
     delivery_count_ = delivery_count;
     // The publisher's router has checked that the header can be parsed.
     if (!header_.ParseFromString(serialized_)) header_.Clear();
-    std::int64_t count = delivery_count.value_or(0);
-    uses_catalog_ = false;
-    if (delivery_count == 0u) {
-      for (const Rejections& rejections : rejections_of(header_)) {
-        uses_catalog_ = true;
-        const auto* queue = catalog_.state().find_queue(vhost, rejections.queue);
-        if (queue != nullptr && is_quorum(*queue)) count += rejections.count;
-      }
-    }
-    counted_ = count > 0;
+    rabbitmq::DeliveryCount count;
+    if (delivery_count)
+      count = rabbitmq::reported_delivery_count(catalog_.state(), vhost, header_, *delivery_count);
+    uses_catalog_ = count.uses_catalog;
+    counted_ = count.value > 0;
     if (counted_) {
-      (*header_.mutable_properties()->mutable_headers())["x-delivery-count"].set_int_value(count);
+      (*header_.mutable_properties()->mutable_headers())["x-delivery-count"].set_int_value(
+          count.value);
     }
     if (offset) header_.mutable_properties()->mutable_headers()->erase(std::string(kStreamOffset));
     properties_.clear();

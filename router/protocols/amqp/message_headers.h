@@ -17,7 +17,6 @@ class PublishConverter {
  public:
   struct Sender {
     const Session& session;
-    std::string_view login;
     /// The channel's address for direct replies, or empty if it does not consume them.
     std::string_view reply_address;
   };
@@ -34,7 +33,7 @@ class PublishConverter {
   void forget() { reusable_ = false; }
 
  private:
-  Status read_header(const Sender& sender, const Method& publish, std::string_view properties);
+  Status read_header(const Method& publish, std::string_view properties);
 
   const SessionCore& core_;
   v1::MessageHeader header_;
@@ -60,8 +59,7 @@ class DeliveryConverter {
   /// properties exceed `max_bytes`. The result is valid until the next call.
   ///
   /// `delivery_count` is set for a delivery from a quorum queue of `vhost`, and becomes the header
-  /// x-delivery-count unless it is 0. As in RabbitMQ, the first delivery of a dead letter reports
-  /// instead how often consumers of quorum queues have rejected it. An `offset` becomes the header
+  /// x-delivery-count; see reported_delivery_count(). An `offset` becomes the header
   /// x-stream-offset.
   Converted convert(std::string_view header, std::string_view vhost,
                     std::optional<std::uint32_t> delivery_count, std::size_t max_bytes,

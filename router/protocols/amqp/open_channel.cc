@@ -18,52 +18,47 @@ v1::Outcome rejection_of(const Method& method) {
 
 }  // namespace
 
-// AMQP has no way to report a temporary failure, so the request is repeated until its node is back.
+bool OpenChannel::may_repeat(MethodId method) const {
+  // A client that has disconnected would never read the message, so it stays in the queue.
+  return !has_failed_ && !(method == MethodId::kBasicGet && context_.output.muted());
+}
+
 template <typename MakeRequest, typename Finish>
-Result<bool> OpenChannel::call(const MakeRequest& make_request, const Finish& finish) {
-  const TimePoint now = context_.services.time.now;
+Result<Step> OpenChannel::call(const Method& method, const MakeRequest& make_request,
+                               const Finish& finish) {
   if (const std::optional<Answer> answer = std::exchange(reply_, std::nullopt)) {
-    const Status error =
-        answer->reply.has_error()
-            ? rabbitmq::translate_error(answer->reply.error(), context_.client.vhost)
-            : Status();
-    const TimePoint since = std::exchange(first_failure_, std::nullopt).value_or(now);
-    if (error.is_ok()) return finish(*answer);
-    if (!is_temporary(error.code()) ||
-        now - since >= context_.services.config.timeouts.shard_unavailable_timeout) {
-      return error;
-    }
-    first_failure_ = since;
-    retry_at_ = now + kRequestRetryBackoff;
+    if (!answer->reply.has_error()) return finish(*answer);
+    const Status error = rabbitmq::translate_error(answer->reply.error(), context_.vhost);
+    if (!is_temporary(error.code()) || may_repeat(method.id())) return error;
+    // The request was abandoned, which must not close the connection. The next run skips it.
+    context_.runnable.insert(number_);
+    return Step::kRetryLater;
   }
-  // The request must see the channel's earlier publishes.
-  if (!publisher_.idle()) return false;
-  if (now < retry_at_ || !context_.link.can_request()) {
-    context_.sleeping.insert(number_);
-    return false;
-  }
+  // The request must see the channel's earlier publishes and settlements.
+  if (!publisher_.idle()) return Step::kRetryLater;
   v1::Request request;
   SEGUE_RETURN_IF_ERROR(make_request(request));
   context_.link.flush_settlements();
-  if (!context_.link.can_request()) return false;  // the session has ended
   awaits_reply_ = true;
-  context_.link.request(request, [this](v1::Reply& reply, const SharedBytes& body) {
+  const auto on_reply = [this](v1::Reply& reply, const SharedBytes& body) {
     awaits_reply_ = false;
     reply_ = Answer{std::move(reply), body};
     context_.runnable.insert(number_);
-  });
-  return false;
+  };
+  context_.requests.send(std::move(request), on_reply,
+                         [this, id = method.id()] { return may_repeat(id); });
+  return Step::kRetryLater;
 }
 
-bool OpenChannel::answer(const Method& method, MethodId id,
+Step OpenChannel::answer(const Method& method, MethodId id,
                          std::initializer_list<Argument> arguments) {
   if (!method.no_wait()) context_.output.method(number_, id, arguments);
-  return true;
+  return Step::kDone;
 }
 
-Result<bool> OpenChannel::execute(const Method& method, const Content& content) {
+Result<Step> OpenChannel::execute(const Method& method, const Content& content) {
   using enum MethodId;
-  if (awaits_reply_) return false;
+  if (awaits_reply_) return Step::kRetryLater;
   switch (method.id()) {
     case kBasicPublish:
       return publish(method, content);
@@ -81,8 +76,7 @@ Result<bool> OpenChannel::execute(const Method& method, const Content& content) 
     case kBasicConsume:
       return consume(method);
     case kBasicCancel:
-      return publisher_.idle() && consumers_.cancel(method.bytes("consumer-tag")) &&
-             answer(method, kBasicCancelOk, {method.bytes("consumer-tag")});
+      return cancel(method);
     case kBasicGet:
       return get(method);
     case kConfirmSelect:
@@ -102,7 +96,7 @@ Result<bool> OpenChannel::execute(const Method& method, const Content& content) 
     case kAccessRequest:
       return answer(method, kAccessRequestOk, {1});
     case kBasicCancelOk:
-      return true;
+      return Step::kDone;
     case kExchangeDeclare:
     case kExchangeDelete:
     case kExchangeBind:
@@ -118,23 +112,24 @@ Result<bool> OpenChannel::execute(const Method& method, const Content& content) 
   }
 }
 
-Result<bool> OpenChannel::change_topology(const Method& method) {
+Result<Step> OpenChannel::change_topology(const Method& method) {
   if (const std::optional<Status> declared = topology_.declare_reply_address(method)) {
-    return declared->is_ok() ? Result<bool>(true) : *declared;
+    SEGUE_RETURN_IF_ERROR(*declared);
+    return Step::kDone;
   }
   const bool has_reply = reply_.has_value();
-  const Result<bool> done =
-      call([&](v1::Request& request) { return topology_.make_request(method, request); },
-           [&](const Answer& answered) {
-             topology_.on_reply(method, answered.reply);
-             return true;
-           });
+  const Result<Step> done = call(
+      method, [&](v1::Request& request) { return topology_.make_request(method, request); },
+      [&](const Answer& answered) {
+        topology_.on_reply(method, answered.reply);
+        return Step::kDone;
+      });
   return done || !has_reply ? done : topology_.refine_error(method, done.status());
 }
 
 // ---- publishing
 
-Result<bool> OpenChannel::publish(const Method& method, const Content& content) {
+Result<Step> OpenChannel::publish(const Method& method, const Content& content) {
   if (content.body_size != content.body.size()) {
     return Status(
         Code::kPreconditionFailed,
@@ -143,18 +138,18 @@ Result<bool> OpenChannel::publish(const Method& method, const Content& content) 
   }
   SEGUE_RETURN_IF_ERROR(
       publisher_.publish(method, content.properties, content.body, consumers_.reply_address()));
-  return true;
+  return Step::kDone;
 }
 
-Result<bool> OpenChannel::select(const Method& method, Publisher::Mode mode, MethodId answer_id) {
-  if (!publisher_.idle()) return false;
+Result<Step> OpenChannel::select(const Method& method, Publisher::Mode mode, MethodId answer_id) {
+  if (!publisher_.idle()) return Step::kRetryLater;
   SEGUE_RETURN_IF_ERROR(publisher_.select(mode));
   return answer(method, answer_id);
 }
 
 // ---- consuming
 
-Result<bool> OpenChannel::qos(const Method& method) {
+Result<Step> OpenChannel::qos(const Method& method) {
   if (const std::uint64_t size = method.number("prefetch-size"); size != 0) {
     return Status(Code::kNotImplemented, fmt::format("prefetch_size!=0 ({})", size));
   }
@@ -163,22 +158,29 @@ Result<bool> OpenChannel::qos(const Method& method) {
   return answer(method, MethodId::kBasicQosOk);
 }
 
-Result<bool> OpenChannel::consume(const Method& method) {
+Result<Step> OpenChannel::consume(const Method& method) {
   SEGUE_ASSIGN_OR_RETURN(queue, topology_.queue_of(method));
-  return call([&](v1::Request& request) { return consumers_.make_request(method, queue, request); },
-              [&](const Answer& answered) {
-                return answer(method, MethodId::kBasicConsumeOk,
-                              {consumers_.on_started(method, queue, answered.reply.consume_ok())});
-              });
+  return call(
+      method, [&](v1::Request& request) { return consumers_.make_request(method, queue, request); },
+      [&](const Answer& answered) {
+        return answer(method, MethodId::kBasicConsumeOk,
+                      {consumers_.on_started(method, queue, answered.reply.consume_ok())});
+      });
 }
 
-Result<bool> OpenChannel::get(const Method& method) {
+Step OpenChannel::cancel(const Method& method) {
+  const std::string_view tag = method.bytes("consumer-tag");
+  if (!publisher_.idle() || consumers_.cancel(tag) == Step::kRetryLater) return Step::kRetryLater;
+  return answer(method, MethodId::kBasicCancelOk, {tag});
+}
+
+Result<Step> OpenChannel::get(const Method& method) {
   SEGUE_ASSIGN_OR_RETURN(queue, topology_.queue_of(method));
   if (!reply_ && (context_.output.muted() || context_.socket.replies_backed_up())) {
     // A closing client would never read the message, so it stays in the queue.
-    if (!context_.delivering) return true;
-    context_.sleeping.insert(number_);
-    return false;
+    if (!context_.delivering) return Step::kDone;
+    context_.awaiting_output.insert(number_);
+    return Step::kRetryLater;
   }
   const bool no_ack = method.flag("no-ack");
   const auto make_request = [&](v1::Request& request) {
@@ -186,33 +188,33 @@ Result<bool> OpenChannel::get(const Method& method) {
     request.mutable_get()->set_no_ack(no_ack);
     return Status();
   };
-  return call(make_request, [&](const Answer& answered) {
+  return call(method, make_request, [&](const Answer& answered) {
     const v1::GetOk& got = answered.reply.get_ok();
     if (!got.found()) return answer(method, MethodId::kBasicGetEmpty, {""});
     const v1::DeliveryBatch& batch = got.batch();
     SEGUE_CHECK(batch.messages().headers_size() == 1);
     const std::uint32_t count = batch.delivery_count().empty() ? 0 : batch.delivery_count(0);
     const auto header = context_.services.deliveries.convert(
-        batch.messages().headers(0).SerializeAsString(), context_.client.vhost,
+        batch.messages().headers(0).SerializeAsString(), context_.vhost,
         reports_delivery_count(context_, queue) ? std::optional(count) : std::nullopt,
         context_.output.max_property_bytes());
-    answer(
-        method, MethodId::kBasicGetOk,
+    context_.output.method(
+        number_, MethodId::kBasicGetOk,
         {tags_.add(0, {got.tag(), got.tag()}, !no_ack),
          header.counted || (!batch.redelivered().empty() && batch.redelivered(0)), header.exchange,
          header.routing_key, std::min<std::uint64_t>(got.remaining(), UINT32_MAX)});
     context_.output.content(number_, header.properties, answered.body.view());
-    return true;
+    return Step::kDone;
   });
 }
 
-Result<bool> OpenChannel::settle(const Method& method, bool multiple, v1::Outcome outcome) {
+Result<Step> OpenChannel::settle(const Method& method, bool multiple, v1::Outcome outcome) {
   const std::uint64_t tag = method.number("delivery-tag");
   if (!tags_.mark(tag, multiple, outcome)) {
     return Status(Code::kPreconditionFailed, fmt::format("unknown delivery tag {}", tag));
   }
   if (publisher_.mode() != Publisher::Mode::kTransaction) settle_marked();
-  return true;
+  return Step::kDone;
 }
 
 void OpenChannel::settle_marked() {
@@ -227,10 +229,11 @@ void OpenChannel::requeue_unmarked(bool closing) {
   }
 }
 
-Result<bool> OpenChannel::recover(const Method& method) {
+Result<Step> OpenChannel::recover(const Method& method) {
   if (!method.flag("requeue")) return Status(Code::kNotImplemented, "requeue=false");
   requeue_unmarked(/*closing=*/false);
-  return method.id() == MethodId::kBasicRecoverAsync || answer(method, MethodId::kBasicRecoverOk);
+  if (method.id() == MethodId::kBasicRecoverAsync) return Step::kDone;
+  return answer(method, MethodId::kBasicRecoverOk);
 }
 
 // ---- transactions
@@ -240,11 +243,11 @@ Status OpenChannel::check_transactional() const {
   return Status(Code::kPreconditionFailed, "channel is not transactional");
 }
 
-Result<bool> OpenChannel::commit(const Method& method) {
+Result<Step> OpenChannel::commit(const Method& method) {
   SEGUE_RETURN_IF_ERROR(check_transactional());
   if (std::exchange(reply_, std::nullopt)) return answer(method, MethodId::kTxCommitOk);
   publisher_.commit();
-  if (!publisher_.idle()) return false;
+  if (!publisher_.idle()) return Step::kRetryLater;
   settle_marked();
   awaits_reply_ = true;
   context_.link.flush_settlements([this] {
@@ -252,17 +255,17 @@ Result<bool> OpenChannel::commit(const Method& method) {
     reply_.emplace();
     context_.runnable.insert(number_);
   });
-  return false;
+  return Step::kRetryLater;
 }
 
 // ---- closing
 
-bool OpenChannel::tear_down() {
+Step OpenChannel::tear_down() {
   publisher_.rollback();
-  if (!consumers_.cancel_all()) return false;
+  if (consumers_.cancel_all() == Step::kRetryLater) return Step::kRetryLater;
   tags_.unmark();
   requeue_unmarked(/*closing=*/true);
-  return publisher_.idle();
+  return publisher_.idle() ? Step::kDone : Step::kRetryLater;
 }
 
 v1::ChannelDescription OpenChannel::describe() const {

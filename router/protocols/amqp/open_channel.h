@@ -22,8 +22,8 @@ struct Content {
 
 /// Carries out the methods of a channel, from channel.open until it has closed. Not thread-safe.
 ///
-/// A method that must wait makes execute() return false. The channel becomes runnable when it is
-/// worth another try, and the same method must then be executed again before any other.
+/// A method that must wait makes execute() return kRetryLater. The channel becomes runnable when it
+/// is worth another try, and the same method must then be executed again before any other.
 class OpenChannel {
  public:
   /// `token` is from SessionCore::open_channel().
@@ -32,14 +32,16 @@ class OpenChannel {
   OpenChannel(const OpenChannel&) = delete;
   OpenChannel& operator=(const OpenChannel&) = delete;
 
-  /// Returns true if the method is complete, or the error that closes the channel or connection.
-  Result<bool> execute(const Method& method, const Content& content);
+  /// An error closes the channel or connection.
+  Result<Step> execute(const Method& method, const Content& content);
   /// Returns true while the current method has a request whose reply it has not handled. The
   /// channel must not start to close then.
   bool is_mid_request() const { return awaits_reply_ || reply_.has_value(); }
-  /// Cancels the consumers and requeues their deliveries. Returns true once nothing refers to this
+  /// Stops repeating the current request, because the channel has failed.
+  void stop_repeating() { has_failed_ = true; }
+  /// Cancels the consumers and requeues their deliveries. Returns kDone once nothing refers to this
   /// object any more. Otherwise it must be called again, as execute() is.
-  bool tear_down();
+  Step tear_down();
 
   Publisher& publisher() { return publisher_; }
   Consumers& consumers() { return consumers_; }
@@ -54,19 +56,24 @@ class OpenChannel {
     SharedBytes body;
   };
 
+  /// Sends the request that `make_request` fills in. Once called again with its reply, returns the
+  /// result of `finish`.
   template <typename MakeRequest, typename Finish>
-  Result<bool> call(const MakeRequest& make_request, const Finish& finish);
-  bool answer(const Method& method, MethodId id, std::initializer_list<Argument> arguments = {});
+  Result<Step> call(const Method& method, const MakeRequest& make_request, const Finish& finish);
+  /// Returns true if a request for `method` is still worth repeating.
+  bool may_repeat(MethodId method) const;
+  Step answer(const Method& method, MethodId id, std::initializer_list<Argument> arguments = {});
 
-  Result<bool> change_topology(const Method& method);
-  Result<bool> publish(const Method& method, const Content& content);
-  Result<bool> select(const Method& method, Publisher::Mode mode, MethodId answer_id);
-  Result<bool> qos(const Method& method);
-  Result<bool> consume(const Method& method);
-  Result<bool> get(const Method& method);
-  Result<bool> settle(const Method& method, bool multiple, v1::Outcome outcome);
-  Result<bool> recover(const Method& method);
-  Result<bool> commit(const Method& method);
+  Result<Step> change_topology(const Method& method);
+  Result<Step> publish(const Method& method, const Content& content);
+  Result<Step> select(const Method& method, Publisher::Mode mode, MethodId answer_id);
+  Result<Step> qos(const Method& method);
+  Result<Step> consume(const Method& method);
+  Step cancel(const Method& method);
+  Result<Step> get(const Method& method);
+  Result<Step> settle(const Method& method, bool multiple, v1::Outcome outcome);
+  Result<Step> recover(const Method& method);
+  Result<Step> commit(const Method& method);
   Status check_transactional() const;
   void settle_marked();
   void requeue_unmarked(bool closing);
@@ -82,8 +89,7 @@ class OpenChannel {
   // The progress of the current method.
   bool awaits_reply_ = false;
   std::optional<Answer> reply_;
-  std::optional<TimePoint> first_failure_;
-  TimePoint retry_at_{};
+  bool has_failed_ = false;
 };
 
 }  // namespace segue::router::amqp

@@ -8,6 +8,7 @@
 #include "common/names/reply_queue.h"
 #include "router/protocols/amqp/consumers.h"
 #include "router/protocols/amqp/errors.h"
+#include "router/rabbitmq/rules.h"
 #include "router/rabbitmq/wording.h"
 
 namespace segue::router::amqp {
@@ -31,8 +32,7 @@ Status Publisher::publish(const Method& method, std::string_view properties, std
   const Session* const session = context_.link.session();
   if (session == nullptr) return {};  // the connection is about to close
   SEGUE_ASSIGN_OR_RETURN(
-      header, context_.services.publishes.convert(
-                  {*session, context_.client.credentials.user, reply_address}, method, properties));
+      header, context_.services.publishes.convert({*session, reply_address}, method, properties));
   if (mode_ != Mode::kTransaction) {
     const bool persistent = context_.services.publishes.header().properties().delivery_mode() == 2;
     if (!reply_locally(header, body)) send(header, body, persistent || mode_ == Mode::kConfirm);
@@ -58,7 +58,7 @@ bool Publisher::reply_locally(std::string_view serialized_header, std::string_vi
     return false;
   const auto found = services.requesters.find(header.routing_key());
   if (found == services.requesters.end() ||
-      !found->second->take_reply(context_.client.vhost, serialized_header, header, body,
+      !found->second->take_reply(context_.vhost, serialized_header, header, body,
                                  /*follows_publishes=*/!idle())) {
     return false;
   }
@@ -94,7 +94,7 @@ Status Publisher::on_outcome(NumberRange numbers, const v1::Error* error) {
     if (mode_ == Mode::kConfirm) confirmed_.add(numbers);
     return {};
   }
-  Status status = rabbitmq::translate_error(*error, context_.client.vhost);
+  Status status = rabbitmq::translate_error(*error, context_.vhost);
   if (mode_ == Mode::kConfirm) {
     // Even before closing the channel, or a later ack with `multiple` would cover these numbers.
     for (std::uint64_t number = numbers.first; number <= numbers.last; ++number) {
@@ -105,8 +105,7 @@ Status Publisher::on_outcome(NumberRange numbers, const v1::Error* error) {
   if (mode_ == Mode::kTransaction) {
     return Status(Code::kPreconditionFailed, "partial tx completion: " + status.message());
   }
-  // A full queue with x-overflow is the application's choice, and not a failure of the broker.
-  return mode_ == Mode::kConfirm || status.code() == Code::kQueueFull ? Status() : status;
+  return mode_ == Mode::kConfirm || rabbitmq::may_drop_silently(*error) ? Status() : status;
 }
 
 void Publisher::on_return(const v1::Return& returned, std::string_view body) {

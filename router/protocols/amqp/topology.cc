@@ -45,16 +45,12 @@ Result<std::string> Topology::queue_of(const Method& method) const {
   return last_queue_;
 }
 
-const v1::QueueDefinition* Topology::find_queue(std::string_view name) const {
-  return context_.services.catalog.state().find_queue(context_.client.vhost, name);
-}
-
 std::optional<Status> Topology::declare_reply_address(const Method& method) {
   if (method.id() != MethodId::kQueueDeclare) return std::nullopt;
   const std::string_view name = method.bytes("queue");
   if (!is_reply_queue(name) && !name.starts_with(kReplyAddressPrefix)) return std::nullopt;
-  const std::string& vhost = context_.client.vhost;
-  if (!is_reply_queue(name) && find_queue(addressed_queue(name)) == nullptr) {
+  const std::string& vhost = context_.vhost;
+  if (!is_reply_queue(name) && context_.find_queue(addressed_queue(name)) == nullptr) {
     return Status(Code::kNotFound,
                   fmt::format("no queue {} in vhost {}", in_quotes(name), in_quotes(vhost)));
   }
@@ -85,7 +81,7 @@ Status Topology::declare_queue(const Method& method, v1::QueueDeclare& declare) 
   SEGUE_ASSIGN_OR_RETURN(name, declare.passive() ? queue_of(method) : name_field(method, "queue"));
   declare.set_name(name);
   // RabbitMQ ignores `durable` when it compares exclusive queues.
-  const v1::QueueDefinition* const current = find_queue(name);
+  const v1::QueueDefinition* const current = context_.find_queue(name);
   declare.set_durable(current != nullptr && current->exclusive() ? current->durable()
                                                                  : method.flag("durable"));
   declare.set_exclusive(method.flag("exclusive"));
@@ -147,7 +143,7 @@ Status Topology::refine_error(const Method& method, Status error) const {
     return Status(Code::kPreconditionFailed, error.message());
   }
   if (error.code() != Code::kPreconditionFailed) return error;
-  const v1::QueueDefinition* const current = find_queue(method.bytes("queue"));
+  const v1::QueueDefinition* const current = context_.find_queue(method.bytes("queue"));
   if (current == nullptr || current->exclusive() == method.flag("exclusive")) return error;
   return Status(
       Code::kResourceLocked,

@@ -25,7 +25,6 @@ class Topology {
   void on_reply(const Method& method, const v1::Reply& reply);
 
  private:
-  const v1::QueueDefinition* find_queue(std::string_view name) const;
   Status declare_exchange(const Method& method, v1::ExchangeDeclare& declare) const;
   Status declare_queue(const Method& method, v1::QueueDeclare& declare) const;
   template <typename Binding>

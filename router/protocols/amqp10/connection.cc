@@ -28,85 +28,107 @@ constexpr std::size_t kWorkPerRun = 100;
 constexpr std::uint8_t kSaslOk = 0;
 constexpr std::uint8_t kSaslRefused = 1;
 
+constexpr ProtocolProfile kProfile{
+    .name = "amqp10",
+    .dialect = {.reply_queue_per_consumer = true,
+                .repeats_headers = true,
+                .timeout_only_on_queues = true,
+                .replaces_tokens = true,
+                .strict_user_id = true},
+    // The properties are stored twice, and can grow in the conversion.
+    .max_header_bytes = 8 * kMaxFrameBytes};
+
 }  // namespace
+
+Connection::Connection(Services& services, const tcp::SocketEvent& opened,
+                       std::function<void()> on_work)
+    : SessionConnection(kProfile, services, context_, context_.output, opened, std::move(on_work)),
+      context_(services, opened, *this) {}
 
 // ---- input
 
-bool Connection::read_frame() {
-  if (step_ == Step::kSaslHeader || step_ == Step::kAmqpHeader) return read_protocol_header();
+Step Connection::read_frame() {
+  if (stage_ == Stage::kSaslHeader || stage_ == Stage::kAmqpHeader) return read_protocol_header();
   InputBuffer& input = context_.socket.input();
-  const auto frame = peek_frame(input, step_ < Step::kOpen ? kMaxSaslFrameBytes : kMaxFrameBytes);
-  if (frame && !*frame) return false;
-  const Result<bool> handled = frame ? on_frame(**frame) : frame.status();
-  if (!handled) context_.fail(handled.status());
-  awaits_release_ = handled && !*handled;
-  if (handled && *handled) input.consume((*frame)->size);
-  return !awaits_release_;
+  const auto frame = peek_frame(input, stage_ < Stage::kOpen ? kMaxSaslFrameBytes : kMaxFrameBytes);
+  if (frame && !*frame) return Step::kRetryLater;
+  const Result<Step> step = frame ? on_frame(**frame) : frame.status();
+  if (!step) {
+    context_.fail(step.status());
+    return Step::kDone;
+  }
+  awaits_release_ = *step == Step::kRetryLater;
+  if (!awaits_release_) input.consume((*frame)->size);
+  return *step;
 }
 
-bool Connection::read_protocol_header() {
+Step Connection::read_protocol_header() {
   InputBuffer& input = context_.socket.input();
   const std::string_view expected =
-      step_ == Step::kSaslHeader ? kSaslProtocolHeader : kAmqpProtocolHeader;
+      stage_ == Stage::kSaslHeader ? kSaslProtocolHeader : kAmqpProtocolHeader;
   const std::optional<std::string_view> header = input.peek(expected.size());
-  if (!header) return false;
+  if (!header) return Step::kRetryLater;
   context_.output.protocol_header(expected);
   if (header != expected) {
     context_.fail(
         Status(Code::kFrameError, "an AMQP 1.0 client must use SASL; give it a user name"));
-    return true;
+    return Step::kDone;
   }
   input.consume(expected.size());
-  step_ = step_ == Step::kSaslHeader ? Step::kSaslInit : Step::kOpen;
-  if (step_ == Step::kOpen) return true;
+  stage_ = stage_ == Stage::kSaslHeader ? Stage::kSaslInit : Stage::kOpen;
+  if (stage_ == Stage::kOpen) return Step::kDone;
   const Services& services = context_.services;
   const bool needs_login = services.config.security.require_login ||
                            services.config.oauth.enabled() ||
                            services.catalog.state().users().count() > 0;
   context_.output.frame(0, Descriptor::kSaslMechanisms, [&](Encoder& fields) {
-    if (!context_.socket.certificate_name().empty())
-      return void(fields.symbols({"EXTERNAL", "PLAIN"}));
-    needs_login ? fields.symbols({"PLAIN"}) : fields.symbols({"PLAIN", "ANONYMOUS"});
+    if (!context_.socket.certificate_name().empty()) {
+      fields.symbols({"EXTERNAL", "PLAIN"});
+    } else if (needs_login) {
+      fields.symbols({"PLAIN"});
+    } else {
+      fields.symbols({"PLAIN", "ANONYMOUS"});
+    }
   });
-  return true;
+  return Step::kDone;
 }
 
-Result<bool> Connection::on_frame(const Frame& frame) {
+Result<Step> Connection::on_frame(const Frame& frame) {
   const Descriptor type = frame.performative.descriptor();
-  if (step_ == Step::kSaslInit) {
+  if (stage_ == Stage::kSaslInit) {
     if (!frame.is_sasl || type != Descriptor::kSaslInit)
       return Status(Code::kAccessRefused, "the first frame is not sasl-init");
     SEGUE_RETURN_IF_ERROR(on_sasl_init(frame.performative));
-    return true;
+    return Step::kDone;
   }
-  if (frame.performative.is_null()) return true;  // a heartbeat
-  if (frame.is_sasl || (type == Descriptor::kOpen) != (step_ == Step::kOpen))
+  if (frame.performative.is_null()) return Step::kDone;  // a heartbeat
+  if (frame.is_sasl || (type == Descriptor::kOpen) != (stage_ == Stage::kOpen))
     return Status(kIllegalState, "after SASL, the first frame and no other must be open");
   if (type == Descriptor::kOpen) {
     SEGUE_RETURN_IF_ERROR(on_open(frame.performative));
-    return true;
+    return Step::kDone;
   }
   if (type == Descriptor::kClose) {
     close_gracefully();
-    return true;
+    return Step::kDone;
   }
   if (type == Descriptor::kBegin) return on_begin(frame);
   const auto session = sessions_.find(frame.channel);
   if (session == sessions_.end() || session->second.is_released())
     return Status(kIllegalState, fmt::format("no session has begun on channel {}", frame.channel));
-  Result<bool> handled = session->second.on_frame(frame);
+  Result<Step> handled = session->second.on_frame(frame);
   if (session->second.is_finished()) sessions_.erase(session);
   return handled;
 }
 
-Result<bool> Connection::on_begin(const Frame& frame) {
+Result<Step> Connection::on_begin(const Frame& frame) {
   if (frame.channel > kMaxChannel) {
     return Status(Code::kFrameError,
                   fmt::format("channel {} exceeds the maximum of {}; use more connections",
                               frame.channel, kMaxChannel));
   }
   if (const auto existing = sessions_.find(frame.channel); existing != sessions_.end()) {
-    if (existing->second.is_released()) return false;
+    if (existing->second.is_released()) return Step::kRetryLater;
     return Status(kIllegalState, fmt::format("channel {} already has a session", frame.channel));
   }
   Composite fields(frame.performative);
@@ -114,27 +136,26 @@ Result<bool> Connection::on_begin(const Frame& frame) {
   const std::uint32_t window = fields.required_number(2);
   if (!fields.ok()) return malformed("begin frame");
   const Session* const session = context_.link.session();
-  if (session == nullptr) return false;  // the connection is about to close
+  if (session == nullptr) return Step::kRetryLater;  // the connection is about to close
   SEGUE_ASSIGN_OR_RETURN(permit, context_.services.core.open_channel(*session));
   sessions_.try_emplace(frame.channel, context_, frame.channel, next_incoming_id, window,
                         std::move(permit));
-  return true;
+  return Step::kDone;
 }
 
 // ---- logging in
 
 Status Connection::on_sasl_init(const Value& performative) {
   Composite fields(performative);
-  step_ = Step::kLogin;
-  client_.mechanism = fields.bytes(0);
+  stage_ = Stage::kLogin;
+  client_.login.mechanism = fields.bytes(0);
   // Without credentials, the login succeeds only if the cluster requires none.
-  if (client_.mechanism != "ANONYMOUS") {
+  if (client_.login.mechanism != "ANONYMOUS") {
     const Status valid =
         rabbitmq::read_credentials(fields.bytes(1), context_.socket.certificate_name(), client_);
     if (!valid) return Status(Code::kAccessRefused, valid.message());
   }
-  open_session(/*only_authenticate=*/true);
-  return {};
+  return log_in(client_.login);
 }
 
 Status Connection::on_open(const Value& performative) {
@@ -143,57 +164,35 @@ Status Connection::on_open(const Value& performative) {
   const std::string_view container = fields.bytes(0);
   const std::string_view host = fields.bytes(1);
   context_.max_frame_bytes = fields.number(2).value_or(UINT32_MAX);
-  const std::chrono::milliseconds client_timeout(fields.number(4).value_or(0));
+  client_timeout_ = std::chrono::milliseconds(fields.number(4).value_or(0));
   const Value properties = fields.expect(9, Value::Type::kMap);
   if (!fields.ok()) return malformed("open frame");
   if (context_.max_frame_bytes < kMinFrameBytes)
     return Status(kInvalidField, fmt::format("max-frame-size must be at least {}", kMinFrameBytes));
-  context_.vhost = host.starts_with(kVhostPrefix) ? host.substr(kVhostPrefix.size()) : "/";
-  if (context_.vhost.empty() || !is_utf8(context_.vhost))
-    return Status(Code::kNotFound, "no virtual host " + in_quotes(context_.vhost));
+  Login& login = client_.login;
+  login.vhost = host.starts_with(kVhostPrefix) ? host.substr(kVhostPrefix.size()) : "/";
+  if (login.vhost.empty() || !is_utf8(login.vhost))
+    return Status(Code::kNotFound, "no virtual host " + in_quotes(login.vhost));
   rabbitmq::read_client_properties(to_field(properties).table_value().fields(), client_);
   if (properties.find("connection_name").is_null() && !container.empty())
-    client_.name = printable(container.substr(0, rabbitmq::kMaxShortString));
-  set_heartbeats(Duration(client_timeout) / 2, kIdleTimeout);
-  step_ = Step::kVhost;
-  open_session(/*only_authenticate=*/false);
-  return {};
-}
-
-// SASL reports a wrong password before the client names its virtual host. So a first session only
-// checks the credentials, and vouches for the second one.
-void Connection::open_session(bool only_authenticate) {
-  const Services& services = context_.services;
-  const Session* const first = context_.link.session();
-  client_.credentials.verified = first != nullptr && !first->user().empty();
-  Session::Identity identity;
-  identity.protocol = "amqp10";
-  identity.client_name = client_.name;
-  identity.vhost = context_.vhost;
-  identity.management = only_authenticate;
-  identity.dialect = {.reply_queue_per_consumer = true,
-                      .repeats_headers = true,
-                      .timeout_only_on_queues = true,
-                      .replaces_tokens = true};
-  // The properties are stored twice, and can grow in the conversion.
-  identity.max_header_bytes =
-      std::min<std::uint64_t>(8 * kMaxFrameBytes, services.config.limits.max_frame_bytes / 2);
-  if (only_authenticate) return log_in(std::move(identity), client_.credentials);
-  identity.client_properties = std::move(client_.properties);
-  identity.mechanism = client_.mechanism;
-  identity.producer_id = fmt::format("amqp10-{:x}-{:x}", services.incarnation, id_);
-  log_in(std::move(identity), std::exchange(client_.credentials, {}));
+    login.client_name = printable(container.substr(0, rabbitmq::kMaxShortString));
+  login.heartbeat = kIdleTimeout / 2;
+  stage_ = Stage::kVhost;
+  return log_in(std::exchange(login, {}));
 }
 
 void Connection::on_logged_in() {
-  if (step_ == Step::kVhost) return write_open();
+  if (has_opened()) {
+    set_heartbeats(client_timeout_ / 2, kIdleTimeout);
+    return write_open();
+  }
   context_.output.frame(0, Descriptor::kSaslOutcome,
                         [](Encoder& fields) { fields.ubyte(kSaslOk); });
-  step_ = Step::kAmqpHeader;
+  stage_ = Stage::kAmqpHeader;
 }
 
 void Connection::write_open() {
-  step_ = Step::kFrames;
+  stage_ = Stage::kFrames;
   const ClusterConfig& config = context_.services.config;
   context_.output.frame(0, Descriptor::kOpen, [&](Encoder& fields) {
     fields.string(node_name(config)).null().uint(kMaxFrameBytes).ushort(kMaxChannel);
@@ -208,15 +207,17 @@ void Connection::write_open() {
 
 // ---- session events
 
-void Connection::on_session_event(SessionLink::Event& event) {
-  if (event.frame.has_confirm()) return on_confirm(*event.frame.mutable_confirm());
-  const v1::ConsumerCancelled& cancelled = event.frame.consumer_cancelled();
-  const auto found =
-      context_.consumers.find(event.delivery ? event.delivery->consumer() : cancelled.consumer());
-  if (found == context_.consumers.end()) return;
-  if (!event.delivery) return found->second->on_cancelled(cancelled.reason());
-  Result<DeliveredBatch> batch = DeliveredBatch::parse(*event.delivery, event.bodies);
-  batch ? found->second->on_delivery(*std::move(batch)) : context_.fail(batch.status());
+void Connection::on_delivery(DeliveredBatch& batch) {
+  const auto found = context_.consumers.find(batch.consumer());
+  if (found != context_.consumers.end()) found->second->on_delivery(std::move(batch));
+}
+
+void Connection::on_session_frame(v1::RouterFrame& frame, const SharedBytes& /*bodies*/) {
+  if (frame.has_confirm()) return on_confirm(*frame.mutable_confirm());
+  if (!frame.has_consumer_cancelled()) return;
+  const auto found = context_.consumers.find(frame.consumer_cancelled().consumer());
+  if (found != context_.consumers.end())
+    found->second->on_cancelled(frame.consumer_cancelled().reason());
 }
 
 void Connection::on_confirm(v1::Confirm& confirm) {
@@ -244,6 +245,9 @@ void Connection::on_confirm(v1::Confirm& confirm) {
 void Connection::advance() {
   // The next connection's publishes have other rights.
   context_.services.publishes.forget();
+  if (is_closing()) {
+    for (auto& [channel, session] : sessions_) session.stop();
+  }
   if (context_.services.time.now >= next_deadline()) {
     woke_sleepers_at_ = context_.services.time.now;
     while (!context_.sleeping.empty()) context_.runnable.push(context_.sleeping.pop());
@@ -282,10 +286,6 @@ void Connection::on_session_closed(const v1::Close& close) {
                        rabbitmq::error_text(close.cause(), close.text(), context_.vhost)));
 }
 
-void Connection::stop_consuming() {
-  for (auto& [channel, session] : sessions_) session.stop();
-}
-
 void Connection::write_close(const Status* error) {
   Status reason = error == nullptr ? Status() : *error;
   // Clients such as rhea reconnect after this error or a closed socket, but give up after any other
@@ -293,12 +293,12 @@ void Connection::write_close(const Status* error) {
   if (is_temporary(reason.code())) reason = Status(Code::kConnectionForced, error->message());
   const bool may_retry =
       reason.code() == Code::kConnectionForced || reason.code() == Code::kResourceError;
-  if ((step_ == Step::kSaslInit || step_ == Step::kLogin) && !may_retry) {
+  if ((stage_ == Stage::kSaslInit || stage_ == Stage::kLogin) && !may_retry) {
     context_.output.frame(0, Descriptor::kSaslOutcome,
                           [](Encoder& fields) { fields.ubyte(kSaslRefused); });
   }
-  if (step_ < Step::kOpen) return;
-  if (step_ < Step::kFrames) write_open();  // which must precede a close frame
+  if (stage_ < Stage::kOpen) return;
+  if (stage_ < Stage::kFrames) write_open();  // which must precede a close frame
   context_.output.frame(0, Descriptor::kClose,
                         [&](Encoder& fields) { append_error(fields, reason); });
 }

@@ -14,48 +14,44 @@ namespace segue::router::amqp10 {
 class Connection final : public SessionConnection {
  public:
   /// See WireProtocol::accept().
-  Connection(Services& services, const tcp::SocketEvent& opened, std::function<void()> on_work)
-      : SessionConnection(services, context_, context_.output, std::move(on_work)),
-        id_(opened.id),
-        context_(services, opened, *this) {}
+  Connection(Services& services, const tcp::SocketEvent& opened, std::function<void()> on_work);
 
  private:
   /// What the connection waits for.
-  enum class Step { kSaslHeader, kSaslInit, kLogin, kAmqpHeader, kOpen, kVhost, kFrames };
+  enum class Stage { kSaslHeader, kSaslInit, kLogin, kAmqpHeader, kOpen, kVhost, kFrames };
 
-  bool read_frame() override;
+  Step read_frame() override;
   bool holds_input() const override { return awaits_release_; }
   void on_logged_in() override;
   void on_session_closed(const v1::Close& close) override;
-  void on_session_event(SessionLink::Event& event) override;
+  void on_delivery(DeliveredBatch& batch) override;
+  void on_session_frame(v1::RouterFrame& frame, const SharedBytes& bodies) override;
   void advance() override;
   TimePoint next_deadline() const override;
   void write_heartbeat() override { context_.output.heartbeat(); }
-  void stop_consuming() override;
   void clear() override { sessions_.clear(); }
   void write_close(const Status* error) override;
   std::uint64_t memory_bytes() const override;
   std::size_t channel_count() const override { return sessions_.size(); }
   void describe_channels(v1::SessionDescription& session) const override;
 
-  bool read_protocol_header();
-  /// Returns false if the frame must wait until a link or a session has closed.
-  Result<bool> on_frame(const Frame& frame);
+  Step read_protocol_header();
+  /// Returns kRetryLater if the frame must wait until a link or a session has closed.
+  Result<Step> on_frame(const Frame& frame);
   Status on_sasl_init(const Value& performative);
   Status on_open(const Value& performative);
-  Result<bool> on_begin(const Frame& frame);
-  void open_session(bool only_authenticate);
+  Result<Step> on_begin(const Frame& frame);
   void write_open();
   void on_confirm(v1::Confirm& confirm);
   void run_link(LinkId link);
 
-  const std::uint64_t id_;
   Context context_;
   std::map<std::uint16_t, SessionEndpoint> sessions_;  // by channel
   rabbitmq::ClientInfo client_;
-  Step step_ = Step::kSaslHeader;
+  Stage stage_ = Stage::kSaslHeader;
   /// True while the next frame reuses the channel or the handle of something that is still closing.
   bool awaits_release_ = false;
+  Duration client_timeout_{};  // zero if the client needs no heartbeats
   TimePoint woke_sleepers_at_;
 };
 

@@ -93,21 +93,21 @@ void Consumer::on_cancelled(const v1::Error& reason) {
   fail(is_not_found(reason) ? Status(kResourceDeleted, error.message()) : error);
 }
 
-bool Consumer::wind_down() {
+Step Consumer::wind_down() {
   if (std::exchange(is_subscribed_, false)) {
     v1::Request cancel;
     cancel.mutable_cancel()->set_consumer(number_);
     context_.link.flush_settlements();
     request(std::move(cancel), nullptr);
-    return false;
+    return Step::kRetryLater;
   }
   settle_unfinished();
   release_held();
-  if (std::exchange(unsettled_, 0) == 0) return true;
+  if (std::exchange(unsettled_, 0) == 0) return Step::kDone;
   context_.spend(10 * channel_.tags.mark_consumer(number_, v1::OUTCOME_REQUEUE));
   for (const DeliveryTags::Run& run : channel_.tags.take_marked())
     context_.link.settle(number_, run.tags, run.outcome, /*unseen=*/true);
-  return true;
+  return Step::kDone;
 }
 
 // ---- events
@@ -190,10 +190,7 @@ bool Consumer::write_next(const DeliveredBatch& batch, std::uint64_t tag) {
   const auto converted = context_.services.deliveries.convert(
       batch.messages().header(index), batch.messages().body(index),
       {batch.redelivered(index), batch.delivery_count(index), batch.offset(index)},
-      [this](std::string_view name) {
-        const v1::QueueDefinition* const queue = context_.find_queue(name);
-        return queue != nullptr && is_quorum(*queue);
-      });
+      context_.services.catalog.state(), context_.vhost);
   context_.spend(kWorkPerConvertedByte * converted.work_bytes);
   const std::size_t bytes =
       converted.prefix.size() + converted.body.size() + converted.suffix.size();
@@ -268,7 +265,7 @@ void Consumer::update_prefetch() {
   });
 }
 
-void Consumer::set_prefetch(std::uint32_t count, RequestQueue::OnReply on_reply) {
+void Consumer::set_prefetch(std::uint32_t count, OnReply on_reply) {
   prefetch_ = count;
   v1::Request message;
   v1::Qos& qos = *message.mutable_qos();

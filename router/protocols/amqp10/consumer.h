@@ -61,7 +61,7 @@ class Consumer final : public OutgoingLink {
   void consume(v1::Request message);
   void forward(const Settled& settled);
   void advance() override;
-  bool wind_down() override;
+  Step wind_down() override;
 
   void write_held();
   /// Writes the next message of the first held batch. Returns false if the link has failed instead.
@@ -78,7 +78,7 @@ class Consumer final : public OutgoingLink {
   void update_prefetch();
   /// Sets the node's prefetch limit, where 0 pauses the consumer. `on_reply`, if set, runs after
   /// the deliveries that are on their way, and gets a QosOk.
-  void set_prefetch(std::uint32_t count, RequestQueue::OnReply on_reply);
+  void set_prefetch(std::uint32_t count, OnReply on_reply);
   void probe();
 
   const std::uint64_t max_message_bytes_;

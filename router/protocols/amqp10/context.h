@@ -58,21 +58,16 @@ struct Services : WireServices {
 };
 
 /// The state that a connection shares with its sessions and links.
-struct Context : SessionContext {
+struct Context : WireContext {
   Context(Services& shared, const tcp::SocketEvent& opened, SessionLink::Owner& owner)
-      : SessionContext(shared, opened, output, owner), services(shared) {}
+      : WireContext(shared, opened, output, owner), services(shared) {}
 
-  /// Returns the queue from the router's copy of the catalog, or null.
-  const v1::QueueDefinition* find_queue(std::string_view name) const {
-    return services.catalog.state().find_queue(vhost, name);
-  }
   /// Returns true if transfers must wait until the socket has taken some output. Nothing else
   /// bounds the output of a pre-settled link.
   bool output_is_full() const { return output.unwritten_bytes() >= kMaxOutputAfterSession; }
 
   Services& services;
   FrameWriter output;
-  std::string vhost;
   /// The largest frame that the client accepts.
   std::uint32_t max_frame_bytes = 512;
   bool replacing_token = false;

@@ -115,7 +115,11 @@ void encode_amqp091_value(Encoder& to, Reader& reader) {
   } else if (tag == 'S') {
     const std::string_view bytes = untagged.long_string();
     const bool is_text = is_utf8(bytes) && bytes.find('\0') == std::string_view::npos;
-    is_text ? to.string(bytes) : to.binary(bytes);
+    if (is_text) {
+      to.string(bytes);
+    } else {
+      to.binary(bytes);
+    }
   } else if (tag == 'F') {
     to.map([&] {
       for (Reader entries(untagged.long_string()); !entries.at_end();)

@@ -102,12 +102,13 @@ void Link::declare_dynamic_queue(std::function<void(const std::string&)> next) {
 
 // ---- requests
 
-void Link::request(v1::Request message, RequestQueue::OnReply on_reply) {
+void Link::request(v1::Request message, OnReply on_reply) {
   begin_operation();
-  context_.requests.send(std::move(message), [this, next = std::move(on_reply)](v1::Reply& reply) {
-    end_operation();
-    if (next) next(reply);
-  });
+  context_.requests.send(std::move(message),
+                         [this, next = std::move(on_reply)](v1::Reply& reply, const SharedBytes&) {
+                           end_operation();
+                           if (next) next(reply);
+                         });
 }
 
 void Link::end_operation() {
@@ -151,7 +152,7 @@ void Link::stop() {
 
 void Link::run() {
   if (is_attached()) advance();
-  if (state_ != State::kClosing || operations_ > 0 || !wind_down()) return;
+  if (state_ != State::kClosing || operations_ > 0 || wind_down() == Step::kRetryLater) return;
   if (!dynamic_queue_.empty()) {
     v1::Request deletion;
     deletion.mutable_queue_delete()->set_name(std::exchange(dynamic_queue_, {}));

@@ -75,6 +75,8 @@ class Link {
   virtual void describe(v1::ChannelDescription& /*session*/) const {}
 
  protected:
+  using OnReply = std::function<void(v1::Reply&)>;
+
   LinkId id() const { return static_cast<LinkId>(channel_.number() << 8 | handle_); }
   void wake() { (runs_last() ? context_.runnable_last : context_.runnable).push(id()); }
   bool is_closing() const { return state_ >= State::kClosing; }
@@ -84,7 +86,7 @@ class Link {
   /// `queue`.
   void accept(std::string_view queue = {});
   /// Sends a request. The link runs after `on_reply`, and is not detached before that.
-  void request(v1::Request message, RequestQueue::OnReply on_reply);
+  void request(v1::Request message, OnReply on_reply);
   /// These count any other operation whose callback uses the link.
   void begin_operation() { ++operations_; }
   void end_operation();
@@ -95,9 +97,9 @@ class Link {
 
   /// Does the work of an attached link.
   virtual void advance() = 0;
-  /// Continues to close the link, whenever no operation is pending. Returns true once the detach
+  /// Continues to close the link, whenever no operation is pending. Returns kDone once the detach
   /// frame may be sent.
-  virtual bool wind_down() = 0;
+  virtual Step wind_down() = 0;
   /// See Context::runnable_last.
   virtual bool runs_last() const { return false; }
 

@@ -82,11 +82,11 @@ void RequestLink::on_reply(const v1::Reply& reply) {
   pair_->calls.front().on_reply(reply, context_);
 }
 
-bool RequestLink::wind_down() {
-  if (pair_->request_link != id()) return true;
+Step RequestLink::wind_down() {
+  if (pair_->request_link != id()) return Step::kDone;
   pair_->request_link.reset();
   pair_->calls.clear();
-  return true;
+  return Step::kDone;
 }
 
 Status ResponseLink::start(const Attach& attach) {
@@ -106,9 +106,9 @@ void ResponseLink::advance() {
   report_flow(/*is_exhausted=*/!has_response());
 }
 
-bool ResponseLink::wind_down() {
+Step ResponseLink::wind_down() {
   if (pair_->response_link == id()) pair_->response_link.reset();
-  return true;
+  return Step::kDone;
 }
 
 }  // namespace segue::router::amqp10

@@ -35,7 +35,7 @@ class RequestLink final : public IncomingLink {
  private:
   Status on_message(Delivery delivery, std::string_view message) override;
   void advance() override;
-  bool wind_down() override;
+  Step wind_down() override;
   void run_call(ManagementCall& call);
   void on_reply(const v1::Reply& reply);
   bool runs_last() const override { return true; }
@@ -55,7 +55,7 @@ class ResponseLink final : public OutgoingLink {
 
  private:
   void advance() override;
-  bool wind_down() override;
+  Step wind_down() override;
 
   const std::shared_ptr<ManagementPair> pair_;
 };

@@ -57,7 +57,11 @@ void append_binding(Encoder& to, const v1::BindingDescription& binding, bool nar
       for (const auto& argument : binding.arguments()) {
         const auto number = static_cast<std::uint64_t>(argument.second.int_value());
         to.string(argument.first);
-        narrow&& fits_int(argument) ? to.fixed(kIntFormat, number, 4) : to.field(argument.second);
+        if (narrow && fits_int(argument)) {
+          to.fixed(kIntFormat, number, 4);
+        } else {
+          to.field(argument.second);
+        }
       }
     });
   });

@@ -7,15 +7,14 @@
 #include <algorithm>
 
 #include "common/base/utf8.h"
-#include "common/catalog/user_tags.h"
 #include "common/messages/expiry.h"
-#include "common/messages/redrive.h"
 #include "common/proto_helpers/error_cause.h"
 #include "router/protocols/amqp10/errors.h"
 #include "router/protocols/amqp10/header_values.h"
 #include "router/protocols/amqp10/section_reader.h"
 #include "router/protocols/amqp10/section_writer.h"
 #include "router/rabbitmq/properties.h"
+#include "router/rabbitmq/rules.h"
 
 namespace segue::router::amqp10 {
 
@@ -74,8 +73,16 @@ void append_header_section(std::string& to, const v1::Properties& properties, bo
   list.described(Descriptor::kHeader).list([&] {
     list.boolean(properties.delivery_mode() == 2);
     const auto priority = static_cast<std::uint8_t>(std::min(properties.priority(), 255u));
-    rabbitmq::has_priority(properties) ? list.ubyte(priority) : list.null();
-    ttl_ms ? list.uint(static_cast<std::uint32_t>(std::min(*ttl_ms, kMaxTtlMs))) : list.null();
+    if (rabbitmq::has_priority(properties)) {
+      list.ubyte(priority);
+    } else {
+      list.null();
+    }
+    if (ttl_ms) {
+      list.uint(static_cast<std::uint32_t>(std::min(*ttl_ms, kMaxTtlMs)));
+    } else {
+      list.null();
+    }
     list.boolean(is_first).uint(delivery_count);
   });
 }
@@ -149,17 +156,6 @@ Status PublishConverter::read_header(const Session& session, const rabbitmq::Add
 }
 
 Status PublishConverter::check_header(const Session& session) const {
-  // Unlike with the native protocol, an administrator needs the tag, too.
-  const std::string& user = header_.properties().user_id();
-  const v1::UserDefinition* const account =
-      user.empty() || user == session.user() ? nullptr : core_.account_of(session);
-  if (account != nullptr && !has_role(*account, kImpersonatorTag)) {
-    const Status refusal(Code::kAccessRefused,
-                         fmt::format("user_id property set to {} but authenticated user was {}",
-                                     in_quotes(user), in_quotes(session.user())));
-    core_.audit().on_refused(session, "publish", header_.exchange(), refusal);
-    return Status(kPublishRefused, refusal.message());
-  }
   const std::optional<v1::Error> error = core_.check_publish(session, header_);
   if (!error) return {};
   // The TTL and the delivery time are valid, so only a user-id can fail a precondition.
@@ -172,7 +168,8 @@ Status PublishConverter::check_header(const Session& session) const {
 DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
                                                         std::string_view body,
                                                         const History& history,
-                                                        const IsQuorum& is_quorum) {
+                                                        const CatalogState& catalog,
+                                                        std::string_view vhost) {
   History key = history;
   if (key.offset) key.offset = 0;
   std::size_t work_bytes = 0;
@@ -180,7 +177,7 @@ DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
   if (prefix_.empty() || uses_catalog_ || header != serialized_ || key != history_) {
     serialized_ = header;
     history_ = key;
-    convert_header(is_quorum);
+    convert_header(catalog, vhost);
     work_bytes = header.size();
   }
   prefix_.resize(body_at_);
@@ -194,7 +191,7 @@ DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
   return {prefix_, body, original_.footer.encoded(), work_bytes + original_.body.size()};
 }
 
-void DeliveryConverter::convert_header(const IsQuorum& is_quorum) {
+void DeliveryConverter::convert_header(const CatalogState& catalog, std::string_view vhost) {
   // The publisher's router has checked that the header can be parsed.
   if (!header_.ParseFromString(serialized_)) header_.Clear();
   const v1::Properties& properties = header_.properties();
@@ -215,16 +212,14 @@ void DeliveryConverter::convert_header(const IsQuorum& is_quorum) {
   const SectionWriter writer(header_, original_, implied_);
   const bool is_first =
       !history_.redelivered && history_.delivery_count == 0 && !writer.is_dead_letter();
-  std::int64_t count = history_.delivery_count;
-  uses_catalog_ = count == 0 && is_quorum && writer.is_dead_letter();
-  if (uses_catalog_) {
-    for (const Rejections& rejections : rejections_of(header_)) {
-      if (is_quorum(rejections.queue)) count += rejections.count;
-    }
-  }
+  // An x-death header that the publisher has sent does not count.
+  rabbitmq::DeliveryCount count{history_.delivery_count};
+  if (writer.is_dead_letter())
+    count = rabbitmq::reported_delivery_count(catalog, vhost, header_, count.value);
+  uses_catalog_ = count.uses_catalog;
+
   prefix_.clear();
-  append_header_section(prefix_, properties, is_first,
-                        static_cast<std::uint32_t>(std::min<std::int64_t>(count, UINT32_MAX)));
+  append_header_section(prefix_, properties, is_first, count.value);
   writer.append_annotations(prefix_, history_.offset.has_value());
   offset_at_ = prefix_.size() - 8;
   writer.append_properties(prefix_, mqtt_exchange_);

@@ -78,21 +78,18 @@ class DeliveryConverter {
     std::size_t work_bytes;
   };
 
-  using IsQuorum = std::function<bool(std::string_view queue)>;
-
   /// `mqtt_exchange` is the exchange to which MQTT clients publish.
   explicit DeliveryConverter(std::string_view mqtt_exchange) : mqtt_exchange_(mqtt_exchange) {}
 
   /// Converts a serialized MessageHeader. The result is valid until the next call.
   ///
-  /// As in RabbitMQ, the delivery-count of a dead letter's first delivery is how often consumers of
-  /// quorum queues have rejected it.
+  /// `catalog` and `vhost` are for the delivery-count; see reported_delivery_count().
   Converted convert(std::string_view header, std::string_view body, const History& history,
-                    const IsQuorum& is_quorum = {});
+                    const CatalogState& catalog, std::string_view vhost);
 
  private:
   /// Replaces the previous result, from `serialized_` and `history_`.
-  void convert_header(const IsQuorum& is_quorum);
+  void convert_header(const CatalogState& catalog, std::string_view vhost);
 
   std::string mqtt_exchange_;
   std::string serialized_;

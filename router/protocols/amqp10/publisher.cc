@@ -7,6 +7,7 @@
 #include "common/names/reply_queue.h"
 #include "router/base/errors.h"
 #include "router/protocols/amqp10/errors.h"
+#include "router/rabbitmq/rules.h"
 #include "router/rabbitmq/wording.h"
 
 namespace segue::router::amqp10 {
@@ -105,9 +106,8 @@ void Publisher::on_outcome(NumberRange numbers, const v1::Error* error) {
                                  : first.is_unroutable ? Descriptor::kReleased
                                                        : Descriptor::kAccepted;
       channel_.write_outcome(first.delivery.id, last_id, outcome, status, queue);
-    } else if (error != nullptr && status.code() != Code::kQueueFull) {
-      // Only a detach can report this loss. A full queue with x-overflow is the application's
-      // choice.
+    } else if (error != nullptr && !rabbitmq::may_drop_silently(*error)) {
+      // Only a detach can report this loss.
       fail(status);
     }
     if (first.is_unroutable && target_is_deleted())

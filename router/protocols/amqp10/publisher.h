@@ -38,7 +38,7 @@ class Publisher final : public IncomingLink {
   Status check_target();
   Status on_message(Delivery delivery, std::string_view message) override;
   void advance() override;
-  bool wind_down() override { return pending_.empty(); }
+  Step wind_down() override { return pending_.empty() ? Step::kDone : Step::kRetryLater; }
   Pending& pending(std::uint64_t number) { return pending_[number - first_number_]; }
   bool target_is_deleted() const;
 

@@ -54,13 +54,13 @@ Link* SessionEndpoint::attached_link(std::uint32_t handle) {
 
 // ---- frames
 
-Result<bool> SessionEndpoint::on_frame(const Frame& frame) {
+Result<Step> SessionEndpoint::on_frame(const Frame& frame) {
   const Descriptor type = frame.performative.descriptor();
   Composite fields(frame.performative);
   if (type == Descriptor::kEnd) {
     is_released_ = true;
   } else if (is_stopped_) {
-    return true;  // the client has not seen the end frame yet
+    return Step::kDone;  // the client has not seen the end frame yet
   } else if (type == Descriptor::kTransfer) {
     SEGUE_RETURN_IF_ERROR(on_transfer(fields, frame.payload));
   } else if (type == Descriptor::kDisposition) {
@@ -68,7 +68,8 @@ Result<bool> SessionEndpoint::on_frame(const Frame& frame) {
   } else if (type == Descriptor::kFlow) {
     SEGUE_RETURN_IF_ERROR(on_flow(fields));
   } else if (type == Descriptor::kAttach) {
-    if (Result<bool> handled = on_attach(frame.performative); !handled || !*handled) return handled;
+    SEGUE_ASSIGN_OR_RETURN(step, on_attach(frame.performative));
+    if (step == Step::kRetryLater) return step;
   } else if (type == Descriptor::kDetach) {
     // Like RabbitMQ, ignore a repeated detach.
     Link* const link = find(fields.required_number(0));
@@ -77,10 +78,10 @@ Result<bool> SessionEndpoint::on_frame(const Frame& frame) {
     return Status(kDecodeError, "a frame has an unknown performative");
   }
   continue_ending();
-  return true;
+  return Step::kDone;
 }
 
-Result<bool> SessionEndpoint::on_attach(const Value& performative) {
+Result<Step> SessionEndpoint::on_attach(const Value& performative) {
   SEGUE_ASSIGN_OR_RETURN(attach, Attach::parse(performative));
   if (attach.handle > kMaxHandle) {
     return Status(Code::kFrameError,
@@ -88,9 +89,9 @@ Result<bool> SessionEndpoint::on_attach(const Value& performative) {
                               attach.handle, kMaxHandle));
   }
   if (const Link* const existing = find(attach.handle)) {
-    if (existing->is_released()) return false;
+    if (existing->is_released()) return Step::kRetryLater;
     channel_.fail(Status(kHandleInUse, fmt::format("the handle {} is in use", attach.handle)));
-    return true;
+    return Step::kDone;
   }
   context_.spend(kWorkPerConvertedByte * performative.encoded().size());
   Link& link = *(links_[attach.handle] = make_link(attach));
@@ -98,7 +99,7 @@ Result<bool> SessionEndpoint::on_attach(const Value& performative) {
                        ? unsupported("resumed links", "attach a link without unsettled deliveries")
                        : link.start(attach);
   if (!started) link.fail(std::move(started));
-  return true;
+  return Step::kDone;
 }
 
 std::unique_ptr<Link> SessionEndpoint::make_link(const Attach& attach) {

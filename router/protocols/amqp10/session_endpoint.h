@@ -21,9 +21,9 @@ class SessionEndpoint {
         channel_(context, channel, next_incoming_id, client_window),
         permit_(std::move(permit)) {}
 
-  /// Handles any frame except begin. Returns false, without any effect, if the frame reuses the
-  /// handle of a link that is still closing. An error closes the connection.
-  Result<bool> on_frame(const Frame& frame);
+  /// Handles any frame except begin. Returns kRetryLater, without any effect, if the frame reuses
+  /// the handle of a link that is still closing. An error closes the connection.
+  Result<Step> on_frame(const Frame& frame);
   /// Runs a link, if it still exists.
   void run(std::uint32_t handle);
   /// Closes the links without further frames, because the connection ends.
@@ -39,7 +39,7 @@ class SessionEndpoint {
   v1::ChannelDescription describe() const;
 
  private:
-  Result<bool> on_attach(const Value& performative);
+  Result<Step> on_attach(const Value& performative);
   std::unique_ptr<Link> make_link(const Attach& attach);
   Status on_flow(Composite& fields);
   Status on_transfer(Composite& fields, std::string_view payload);

@@ -13,71 +13,60 @@
 
 namespace segue::router::mqtt {
 
-/// One MQTT connection. Passes each packet to the part that handles it, and runs the handshake, the
-/// keep-alive timer and the steps of closing.
-class Connection final : public WireConnection,
-                         private SessionLink::Owner,
-                         private ClientIds::Holder {
+/// One MQTT connection. Runs the handshake, and passes each packet to the part that handles it.
+class Connection final : public SessionConnection, private ClientIds::Holder {
  public:
   /// See WireProtocol::accept().
   Connection(Services& services, ClientIds& client_ids, Wills& wills,
              const tcp::SocketEvent& opened, std::function<void()> on_work);
 
-  const BufferedSocket& socket() const override { return context_.socket; }
-  void on_socket_event(tcp::SocketEvent& event) override;
-  Progress poll() override;
-  TimePoint on_timer() override;
-  bool awaits_verification() const override { return state_ == State::kAuthenticating; }
-  void abort() override;
-
  private:
-  enum class State {
+  /// The progress of the handshake.
+  enum class Stage {
     kAwaitingConnect,
-    kAuthenticating,
+    kLoggingIn,
+    kClaimingId,
     kAwaitingPredecessor,  // an earlier connection with the same client id is closing
     kOpeningSession,
     kOpen,
-    kDraining,   // no more packets are read, and the earlier ones are still carried out
-    kReleasing,  // the session is being stored or deleted
-    kClosed,
   };
 
-  void wake() override { on_work_(); }
+  void on_logged_in() override { stage_ = Stage::kClaimingId; }
+  void on_session_closed(const v1::Close& close) override;
+  void on_delivery(DeliveredBatch& batch) override { deliveries_.add(std::move(batch)); }
+  void on_session_frame(v1::RouterFrame& frame, const SharedBytes& bodies) override;
+  void resume() override;
+  bool holds_input() const override;
+  Step read_frame() override;
+  void advance() override;
+  Step drain() override;
+  void write_close(const Status* error) override;
+  void clear() override;
+  TimePoint next_deadline() const override;
+  void on_silence() override;
   std::uint64_t memory_bytes() const override;
+
   const Client& client() const override { return context_.client; }
   void displace(const v1::ClientIdClaim* claim) override;
   bool is_displaced() const override { return displaced_; }
   void on_id_released() override { wake(); }
 
-  void on_session_event(SessionLink::Event& event);
-  /// Claims the client id once the session core has accepted the login.
-  void finish_login();
-  void on_session_closed(const v1::Close& close);
+  /// Sets `step` to kRetryLater if the packet must be passed again after the pending request.
+  Violation on_packet(const Packet& packet, Step& step);
+  Violation on_connect(const Packet& packet);
+  Violation on_disconnect(const Ack& packet);
   void on_consumer_cancelled(const v1::ConsumerCancelled& notice);
+
+  // The steps after the login, in order.
+  void claim_client_id();
   void open_session();
   void accept(const v1::MqttSessionRecord& record);
 
-  bool wants_input() const;
-  /// Returns true if it has handled anything.
-  bool read_input();
-  /// Sets `repeat` if the packet must be passed again later.
-  Violation on_packet(const Packet& packet, bool& repeat);
-  Violation on_connect(const Packet& packet);
-  Violation on_disconnect(const Ack& packet);
-
-  /// Returns the earliest time at which on_timer() has work. Only poll() can make it earlier.
-  TimePoint next_timer() const;
-  TimePoint input_deadline() const;
-
-  void enter(State state);
-  bool is_drained() const;
-  void continue_closing();
-  void close_socket();
+  /// Returns true if no publish, request or settlement is under way.
+  bool is_idle() const;
 
   ClientIds& client_ids_;
   Wills& wills_;
-  const std::uint64_t number_;
-  const std::function<void()> on_work_;
   Context context_;
   SessionRecord record_;
   SessionQueue queue_{context_};
@@ -90,14 +79,10 @@ class Connection final : public WireConnection,
   Terms terms_;
   std::unique_ptr<Will> will_;
 
-  State state_ = State::kAwaitingConnect;
-  TimePoint entered_at_;
-  TimePoint last_input_at_;
-  bool logged_in_ = false;
-  bool accepted_ = false;  // true from the successful CONNACK on
+  Stage stage_ = Stage::kAwaitingConnect;
+  TimePoint predecessor_deadline_;
   bool displaced_ = false;
-  bool closed_by_client_ = false;
-  bool socket_closed_ = false;
+  bool is_storing_session_ = false;  // the last step of drain()
 };
 
 }  // namespace segue::router::mqtt

@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include "common/names/mqtt_names.h"
+#include "router/base/errors.h"
 
 namespace segue::router::mqtt {
 
@@ -10,23 +11,25 @@ std::string session_queue_name(std::string_view client_id) {
   return fmt::format("{}{}{}", kMqttSessionPrefix, client_id, kMqttSessionSuffix);
 }
 
-void Context::request(v1::Request message, OnReply on_reply) {
-  ++pending_requests;
-  if (link.session() == nullptr) return;  // the connection is about to close
-  if (!link.can_request()) {
-    --pending_requests;
-    return fail(
-        {Reason::kQuotaExceeded, "MQTT needs a limits.max_requests_in_flight of 2 or more"});
-  }
-  link.request(message,
-               [this, next = std::move(on_reply)](const v1::Reply& reply, const SharedBytes& body) {
-                 --pending_requests;
-                 if (!failure) next(reply, body);
-               });
+void Context::fail(Outcome error) {
+  if (!failure) reason_ = error.reason;
+  WireContext::fail(Status(Code::kConnectionForced, std::move(error.text)));
 }
 
-const v1::QueueDefinition* Context::find_queue(std::string_view name) const {
-  return services.catalog.state().find_queue(client.vhost, name);
+Outcome Context::failure_outcome() const {
+  return reason_ ? Outcome{*reason_, failure->message()} : outcome_of(make_error(*failure, ""));
+}
+
+void Context::request(v1::Request message, OnReply on_reply) {
+  ++pending_requests;
+  auto finish = [this, next = std::move(on_reply)](const v1::Reply& reply,
+                                                   const SharedBytes& body) {
+    --pending_requests;
+    if (!failure) next(reply, body);
+  };
+  // A client repeats a refused CONNECT by itself. Once it has left, a repetition would delay its
+  // will, and could change the session of its next connection.
+  requests.send(std::move(message), std::move(finish), [this] { return accepted && delivering; });
 }
 
 }  // namespace segue::router::mqtt

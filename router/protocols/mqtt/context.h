@@ -7,9 +7,20 @@
 
 #include "router/protocols/mqtt/messages.h"
 #include "router/protocols/mqtt/packet_writer.h"
-#include "router/wire/wire_context.h"
+#include "router/wire/session_connection.h"
 
 namespace segue::router::mqtt {
+
+inline constexpr ProtocolProfile kProfile{
+    .name = "mqtt",
+    .dialect = {.repeats_headers = true,
+                .reports_timeouts = true,
+                .uses_internal_queues = true,
+                .accepts_qos0_permissions = true,
+                .lightweight = true},
+    // User properties are stored twice, and each takes more space as a header.
+    .max_header_bytes = 1 << 20,
+    .answers_close = false};
 
 /// Counts the messages that the router itself has dropped, by reason.
 struct Discards {
@@ -62,21 +73,22 @@ struct Context : WireContext {
         owner(connection) {}
 
   /// Makes the connection close with `error`, unless it has already failed.
-  void fail(Outcome error) {
-    if (!failure) failure = std::move(error);
-  }
+  void fail(Outcome error);
+  /// Returns `failure` in MQTT's terms. Requires that there is one.
+  Outcome failure_outcome() const;
   /// Sends a request, and stops reading packets until `on_reply` has run. That never happens if the
   /// session ends or the connection fails first.
   void request(v1::Request message, OnReply on_reply);
-  /// Returns the queue from the router's copy of the catalog, or null.
-  const v1::QueueDefinition* find_queue(std::string_view name) const;
 
   Services& services;
   SessionLink::Owner& owner;
   Client client;
   PacketWriter output;
-  std::optional<Outcome> failure;
+  bool accepted = false;  // true from the successful CONNACK on
   std::uint32_t pending_requests = 0;
+
+ private:
+  std::optional<Reason> reason_;  // of a failure that was passed to fail()
 };
 
 }  // namespace segue::router::mqtt

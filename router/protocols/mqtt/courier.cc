@@ -15,7 +15,8 @@ Outcome outcome_of(const v1::Close& close) {
 Courier::Courier(Services& services, Job job, std::function<void()> on_work)
     : services_(services), job_(std::move(job)), on_work_(std::move(on_work)) {
   Session::Identity identity;
-  identity.protocol = "mqtt";
+  identity.protocol = kProfile.name;
+  identity.dialect = kProfile.dialect;
   identity.client_name = identity.client_id = job_.client.id;
   identity.vhost = job_.client.vhost;
   identity.max_header_bytes = services_.config.limits.max_frame_bytes / 2;

@@ -14,11 +14,9 @@ constexpr std::int64_t kExpiryToleranceMs = 250;
 
 }  // namespace
 
-void Deliveries::add(v1::RawDeliver& raw, const SharedBytes& bodies) {
-  Result<DeliveredBatch> batch = DeliveredBatch::parse(raw, bodies);
-  if (!batch) return context_.fail({Reason::kUnspecifiedError, batch.status().message()});
-  held_bytes_ += batch->memory_bytes();
-  held_.push_back({*std::move(batch)});
+void Deliveries::add(DeliveredBatch batch) {
+  held_bytes_ += batch.memory_bytes();
+  held_.push_back({std::move(batch)});
 }
 
 const Message& Deliveries::convert(std::string_view header) {
@@ -32,52 +30,53 @@ bool Deliveries::output_is_full() const {
   return context_.output.unwritten_bytes() >= kMaxUnwrittenBytes;
 }
 
-bool Deliveries::send() {
+void Deliveries::send() {
   if (parts_.in_flight.retained_count() == 0) retained_filters_.clear();
   while (RetainedReader::Scan* const scan = parts_.retained.current()) {
-    if (!send_retained(*scan)) return output_is_full();
+    if (send_retained(*scan) == Step::kRetryLater) return;
   }
-  if (parts_.retained.holds_live_messages()) return false;
+  if (parts_.retained.holds_live_messages()) return;
   if (!held_.empty()) parts_.retained.on_overtaken();
   for (; !held_.empty(); release_first()) {
-    if (!send_batch(held_.front())) return output_is_full();
+    if (send_batch(held_.front()) == Step::kRetryLater) return;
   }
-  return false;
 }
 
-bool Deliveries::send_retained(RetainedReader::Scan& scan) {
+Step Deliveries::send_retained(RetainedReader::Scan& scan) {
   const Subscription* const subscription = parts_.subscriptions.find(scan.filter);
   if (subscription == nullptr) scan = {.filter = scan.filter, .more = false};
   for (; scan.has_message(); ++scan.next) {
-    if (context_.must_yield()) return false;
+    if (context_.must_yield()) return Step::kRetryLater;
     const Message& message = convert(scan.page->header(scan.next));
     Match match;
     match.add(*subscription, message, context_.client.id);
     if (!match.wanted) continue;
     const std::uint8_t qos = std::min(message.qos, match.qos);
-    if (!write({message, scan.page->body(scan.next), {}, qos, true, false, match.id_properties}))
-      return false;
+    const Step step =
+        write({message, scan.page->body(scan.next), {}, qos, true, false, match.id_properties});
+    if (step == Step::kRetryLater) return step;
     if (qos > 0 && retained_filters_.insert(scan.filter).second) parts_.record.save_later();
   }
-  return true;
+  return Step::kDone;
 }
 
-bool Deliveries::send_batch(Held& held) {
+Step Deliveries::send_batch(Held& held) {
   const Subscription* const shared = held.batch.consumer() == parts_.queue.consumer()
                                          ? nullptr
                                          : parts_.subscriptions.find(held.batch.consumer());
   if (shared == nullptr && held.batch.consumer() != parts_.queue.consumer())
-    return true;  // it has ended
+    return Step::kDone;  // it has ended
   const std::uint64_t start = context_.output.offset();
-  while (held.next < held.batch.count() && !context_.must_yield() && send_message(held, shared))
+  while (held.next < held.batch.count() && !context_.must_yield() &&
+         send_message(held, shared) == Step::kDone)
     ++held.next;
   if (const std::uint64_t end = context_.output.offset(); end > start)
     context_.link.on_delivered(held.batch.consumer(), held.batch.tag(held.next - 1),
                                {start, end - 1});
-  return held.next == held.batch.count();
+  return held.next == held.batch.count() ? Step::kDone : Step::kRetryLater;
 }
 
-bool Deliveries::send_message(const Held& held, const Subscription* shared) {
+Step Deliveries::send_message(const Held& held, const Subscription* shared) {
   InFlight::Source source{held.batch.consumer(), held.batch.tag(held.next)};
   if (shared == nullptr) source.position = held.batch.offset(held.next);
   // For a member of a shared subscription, a redelivery is a new message with a new packet id.
@@ -86,7 +85,7 @@ bool Deliveries::send_message(const Held& held, const Subscription* shared) {
   const InFlight::Repeat repeat = source.position && (redelivered || parts_.queue.is_durable())
                                       ? parts_.in_flight.find_repeat(source)
                                       : InFlight::Repeat::kNo;
-  if (repeat == InFlight::Repeat::kHandled) return true;
+  if (repeat == InFlight::Repeat::kHandled) return Step::kDone;
 
   const Message& message = convert(held.batch.messages().header(held.next));
   Match match;
@@ -101,7 +100,7 @@ bool Deliveries::send_message(const Held& held, const Subscription* shared) {
   if (!match.wanted) {
     ++(match.matched ? discards.no_local : discards.no_matching_filter);
     settle(source, v1::OUTCOME_ACK);
-    return true;
+    return Step::kDone;
   }
   const bool resends = repeat == InFlight::Repeat::kResend;
   const std::uint8_t qos = resends ? 2 : std::min(message.qos, match.qos);
@@ -110,8 +109,8 @@ bool Deliveries::send_message(const Held& held, const Subscription* shared) {
                 match.id_properties});
 }
 
-bool Deliveries::write(const Outgoing& outgoing) {
-  if (output_is_full()) return false;
+Step Deliveries::write(const Outgoing& outgoing) {
+  if (output_is_full()) return Step::kRetryLater;
   const Message& message = outgoing.message;
   Services& services = context_.services;
   const bool can_expire = message.expires_ms > 0;
@@ -134,17 +133,17 @@ bool Deliveries::write(const Outgoing& outgoing) {
     // A rejected message can be dead-lettered. Rejecting a dead letter could make it circle
     // forever.
     settle(outgoing.source, message.is_dead_letter ? v1::OUTCOME_ACK : v1::OUTCOME_REJECT);
-    return true;
+    return Step::kDone;
   }
   if (outgoing.qos == 0) {
     settle(outgoing.source, v1::OUTCOME_ACK);
-  } else {
-    packet.packet_id = parts_.in_flight.start(outgoing.source, outgoing.qos);
-    if (packet.packet_id == 0) return false;
+  } else if (parts_.in_flight.start(outgoing.source, outgoing.qos, packet.packet_id) ==
+             Step::kRetryLater) {
+    return Step::kRetryLater;
   }
   std::string aliased_properties;
   context_.output.publish(with_alias(packet, aliased_properties));
-  return true;
+  return Step::kDone;
 }
 
 PacketWriter::Delivery Deliveries::with_alias(const PacketWriter::Delivery& packet,

@@ -29,10 +29,11 @@ class Deliveries {
 
   Deliveries(Context& context, const Parts& parts) : context_(context), parts_(parts) {}
 
-  void add(v1::RawDeliver& raw, const SharedBytes& bodies);
-  /// Sends as many messages as possible. Returns true if it has stopped only because the output is
-  /// full.
-  bool send();
+  void add(DeliveredBatch batch);
+  /// Sends as many messages as possible.
+  void send();
+  /// Returns true if send() must wait until the socket has taken some output.
+  bool output_is_full() const;
   /// Returns the unsent deliveries to their queues.
   void release_all();
   /// Adds the filters whose retained messages may not have reached the client.
@@ -56,12 +57,11 @@ class Deliveries {
 
   /// Converts a header, and charges the work to the connection's turn.
   const Message& convert(std::string_view header);
-  bool output_is_full() const;
-  /// These return false if a message must wait.
-  bool send_retained(RetainedReader::Scan& scan);
-  bool send_batch(Held& held);
-  bool send_message(const Held& held, const Subscription* shared);
-  bool write(const Outgoing& outgoing);
+  /// These return kRetryLater if a message must wait.
+  Step send_retained(RetainedReader::Scan& scan);
+  Step send_batch(Held& held);
+  Step send_message(const Held& held, const Subscription* shared);
+  Step write(const Outgoing& outgoing);
   /// Returns the packet with a topic alias, if the client accepts one and the packet still fits.
   /// `properties` receives the storage for its properties.
   PacketWriter::Delivery with_alias(const PacketWriter::Delivery& packet, std::string& properties);

@@ -4,8 +4,6 @@
 
 #include <algorithm>
 
-#include "common/base/utf8.h"
-#include "common/crypto/password.h"
 #include "common/rules/catalog_checks.h"
 #include "router/protocols/mqtt/publisher.h"
 
@@ -13,11 +11,14 @@ namespace segue::router::mqtt {
 
 namespace {
 
-// User properties are stored twice, and each takes more space as a header.
-constexpr std::uint64_t kMaxMqttHeaderBytes = 1 << 20;
-
 std::uint32_t whole_seconds(std::chrono::milliseconds time) {
   return static_cast<std::uint32_t>(std::chrono::duration_cast<std::chrono::seconds>(time).count());
+}
+
+}  // namespace
+
+std::uint32_t granted_expiry(const MqttConfig& config, std::uint32_t seconds) {
+  return std::min(seconds, whole_seconds(config.max_session_expiry));
 }
 
 Violation read_client(const Connect& connect, const MqttConfig& config, Client& client,
@@ -29,6 +30,7 @@ Violation read_client(const Connect& connect, const MqttConfig& config, Client& 
     return Outcome{Reason::kInvalidClientId, "a kept session needs a client id"};
   if (session_queue_name(client.id).size() > kMaxNameBytes)
     return Outcome{Reason::kInvalidClientId, "the client id is longer than 233 bytes"};
+  terms.has_assigned_id = client.id.empty();
   client.clean_start = connect.clean_start;
   terms.requested_expiry_seconds = properties.number_or(
       PropertyId::kSessionExpiry, is_version_5 || connect.clean_start ? 0 : UINT32_MAX);
@@ -45,62 +47,6 @@ Violation read_client(const Connect& connect, const MqttConfig& config, Client& 
       (terms.keep_alive_seconds == 0 || terms.keep_alive_seconds > longest)) {
     terms.keep_alive_seconds = longest;
   }
-  return {};
-}
-
-Credentials read_credentials(const Connect& connect, Context& context) {
-  const MqttConfig& config = context.services.config.mqtt;
-  // As in RabbitMQ, the last colon separates the virtual host from the user.
-  const std::size_t colon = connect.user.rfind(':');
-  const bool names_vhost = colon != std::string_view::npos;
-  context.client.vhost = names_vhost ? connect.user.substr(0, colon) : config.vhost;
-  Credentials login{std::string(connect.user.substr(names_vhost ? colon + 1 : 0)),
-                    std::string(connect.password), context.socket.address()};
-  if (!login.user.empty() || !login.password.empty()) return login;
-  login.has_certificate = !context.socket.certificate_name().empty();
-  login.user = login.has_certificate ? context.socket.certificate_name() : config.anonymous_user;
-  login.is_default_user = !login.has_certificate && !login.user.empty();
-  return login;
-}
-
-}  // namespace
-
-std::uint32_t granted_expiry(const MqttConfig& config, std::uint32_t seconds) {
-  return std::min(seconds, whole_seconds(config.max_session_expiry));
-}
-
-Violation log_in(const Connect& connect, std::uint64_t number, Context& context, Terms& terms) {
-  const Services& services = context.services;
-  Client& client = context.client;
-  if (Violation violation = read_client(connect, services.config.mqtt, client, terms))
-    return violation;
-  const std::string unique_name = fmt::format("mqtt-{:x}-{:x}", services.incarnation, number);
-  terms.has_assigned_id = client.id.empty();
-  if (terms.has_assigned_id) client.id = unique_name;
-  Credentials login = read_credentials(connect, context);
-  if (client.vhost.empty() || client.vhost.size() > kMaxNameBytes ||
-      login.user.size() > kMaxPasswordBytes || is_oversized_secret(login.password)) {
-    return Outcome{Reason::kBadCredentials,
-                   "the virtual host is empty, or the user name or the password is too long"};
-  }
-  if (const Status accepting = services.core.check_accepting(); !accepting)
-    return Outcome{Reason::kServerUnavailable, accepting.message()};
-
-  Session::Identity identity;
-  identity.protocol = "mqtt";
-  identity.protocol_version = connect.version == Version::k5 ? "5.0" : "3.1.1";
-  identity.client_name = identity.client_id = client.id;
-  identity.vhost = client.vhost;
-  identity.producer_id = unique_name;
-  identity.address = login.address;
-  identity.mechanism = login.has_certificate ? "EXTERNAL" : "PLAIN";
-  identity.ends = context.socket.ends();
-  identity.dialect = {.repeats_headers = true, .reports_timeouts = true};
-  identity.max_header_bytes =
-      std::min(kMaxMqttHeaderBytes, services.config.limits.max_frame_bytes / 2);
-  const std::chrono::seconds keep_alive(terms.keep_alive_seconds);
-  context.link.open(std::move(identity), std::move(login),
-                    keep_alive.count() == 0 ? Duration::max() : Duration(keep_alive));
   return {};
 }
 

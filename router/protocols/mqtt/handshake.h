@@ -20,8 +20,10 @@ struct Terms {
 /// Returns the session expiry that the router grants instead of the requested one.
 std::uint32_t granted_expiry(const MqttConfig& config, std::uint32_t seconds);
 
-/// Fills `context.client` and `terms`, and starts the login. `number` is unique to the connection.
-Violation log_in(const Connect& connect, std::uint64_t number, Context& context, Terms& terms);
+/// Fills `client`, except for its login, and `terms`. The client id stays empty if the router must
+/// assign one.
+Violation read_client(const Connect& connect, const MqttConfig& config, Client& client,
+                      Terms& terms);
 
 /// Returns the properties of a successful CONNACK, in wire format.
 std::string accept_properties(const Context& context, const Terms& terms);

@@ -63,28 +63,29 @@ InFlight::Repeat InFlight::find_repeat(const Source& source) {
   return Repeat::kHandled;
 }
 
-std::uint16_t InFlight::start(const Source& source, std::uint8_t qos) {
+Step InFlight::start(const Source& source, std::uint8_t qos, std::uint16_t& packet_id) {
   const bool is_retained = source.consumer == 0;
   if (active_count_ >=
           std::min<std::uint32_t>(context_.client.receive_maximum, kMaxActiveExchanges) ||
       (is_retained && retained_count_ >= context_.services.config.mqtt.prefetch)) {
-    return 0;
+    return Step::kRetryLater;
   }
   while (!source.position && (last_free_id_ <= kLastQueueId || exchanges_.contains(last_free_id_)))
     last_free_id_ = std::max<std::uint16_t>(last_free_id_ + 1, kLastQueueId + 1);
   const std::uint16_t id = source.position ? id_of_position(*source.position) : last_free_id_;
   if (const auto found = exchanges_.find(id); found != exchanges_.end()) {
     const Exchange& other = found->second;
-    if (other.active || other.source.tag != 0) return 0;
+    if (other.active || other.source.tag != 0) return Step::kRetryLater;
     const bool is_resend = qos == 2 && other.source.position == source.position &&
                            other.state == Stored::STATE_AWAITS_PUBREC;
     if (!is_resend) abandon(found);
-    if (!is_resend && exchanges_.contains(id)) return 0;
+    if (!is_resend && exchanges_.contains(id)) return Step::kRetryLater;
   }
   activate(exchanges_[id] = {source, qos});
   if (is_retained) ++retained_count_;
   if (qos == 2) record_.require_save();
-  return id;
+  packet_id = id;
+  return Step::kDone;
 }
 
 void InFlight::activate(Exchange& exchange) {
@@ -153,14 +154,14 @@ void InFlight::flush_settlements() {
   if (completed_.empty()) return context_.link.flush_settlements();
   ++settling_;
   context_.link.flush_settlements(
-      [this, errors = settle_errors_, settled = std::exchange(completed_, {})] {
+      [this, errors = context_.link.settle_errors(), settled = std::exchange(completed_, {})] {
         --settling_;
         std::uint64_t newest = 0;
         for (const auto& [id, tag] : settled) {
           const auto found = exchanges_.find(id);
           if (found == exchanges_.end() || found->second.source.tag != tag) continue;
           found->second.source.tag = 0;
-          if (errors != settle_errors_) continue;
+          if (errors != context_.link.settle_errors()) continue;
           newest = std::max(newest, found->second.source.position.value_or(0));
           exchanges_.erase(found);
         }
@@ -178,11 +179,6 @@ void InFlight::forget_complete_before(std::uint64_t position) {
     return entry.second.state == Stored::STATE_COMPLETE && source.tag == 0 &&
            source.position < position && position - source.position.value_or(0) < UINT32_MAX;
   });
-}
-
-void InFlight::on_settle_ok(const v1::SettleOk& result) {
-  if (result.has_error()) ++settle_errors_;
-  context_.link.on_settle_ok(result.confirm_id());
 }
 
 }  // namespace segue::router::mqtt

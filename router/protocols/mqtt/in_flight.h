@@ -39,14 +39,13 @@ class InFlight {
   };
   /// Checks whether a delivery from the session's queue repeats the message of a QoS 2 exchange.
   Repeat find_repeat(const Source& source);
-  /// Starts an exchange and returns its packet id. Returns 0 if the message must wait.
-  std::uint16_t start(const Source& source, std::uint8_t qos);
+  /// Starts an exchange and sets its `packet_id`. Returns kRetryLater if the message must wait.
+  Step start(const Source& source, std::uint8_t qos, std::uint16_t& packet_id);
   /// Handles a PUBACK, PUBREC or PUBCOMP.
   void on_ack(Type type, const Ack& ack);
 
   /// Sends the pending settlements of the connection.
   void flush_settlements();
-  void on_settle_ok(const v1::SettleOk& result);
   /// Returns true unless an acknowledgement is on its way to the disk.
   bool idle() const { return settling_ == 0; }
 
@@ -85,7 +84,6 @@ class InFlight {
   /// The packet ids and tags of the completed QoS 2 exchanges in the next flush_settlements().
   std::vector<std::pair<std::uint16_t, std::uint64_t>> completed_;
   std::uint32_t settling_ = 0;
-  std::uint64_t settle_errors_ = 0;
 };
 
 }  // namespace segue::router::mqtt

@@ -79,15 +79,21 @@ void fill_property(const PropertyList::Entry& entry, std::int64_t now_ms,
     properties.set_expiration(std::to_string(std::min(interval_ms, kMaxExpirationMs)));
     properties.set_timestamp_ms(now_ms / 1000 * 1000);
     exact.set_expires_ms(now_ms + interval_ms);
+  } else if (entry.id == PropertyId::kContentType && fits_short_string(text)) {
+    properties.set_content_type(text);
   } else if (entry.id == PropertyId::kContentType) {
-    fits_short_string(text) ? properties.set_content_type(text) : exact.set_content_type(text);
+    exact.set_content_type(text);
   } else if (entry.id == PropertyId::kCorrelationData && text.empty()) {
     exact.set_correlation_data(text);
   } else if (entry.id == PropertyId::kCorrelationData && fits_short_string(text)) {
     properties.set_correlation_id(text);
   } else if (entry.id == PropertyId::kCorrelationData) {
     v1::FieldValue& header = (*properties.mutable_headers())[kCorrelationHeader];
-    is_utf8(text) ? header.set_string_value(text) : header.set_bytes_value(text);
+    if (is_utf8(text)) {
+      header.set_string_value(text);
+    } else {
+      header.set_bytes_value(text);
+    }
   } else if (entry.id == PropertyId::kResponseTopic) {
     (*properties.mutable_headers())[kResponseTopicHeader].set_string_value(
         routing_key_of_topic(text));

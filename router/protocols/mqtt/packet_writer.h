@@ -41,8 +41,11 @@ class PacketWriter : public OutputBuffer {
   /// Writes a SUBACK or UNSUBACK. `reasons` has one byte for each filter.
   void ack_filters(Type type, std::uint16_t packet_id, std::string reasons, std::string_view text);
   void ping_response();
-  /// Drops the output that has not been passed to the socket yet.
-  void discard() { buffer_.clear(); }
+  /// Drops the output that has not been passed to the socket yet, and stops holding output back.
+  void discard() {
+    buffer_.clear();
+    set_held(false);
+  }
 
  private:
   /// Writes a packet whose only property is a Reason String, which is left out if it does not fit.

@@ -2,6 +2,7 @@
 
 #include "common/names/mqtt_names.h"
 #include "router/protocols/mqtt/topics.h"
+#include "router/rabbitmq/rules.h"
 
 namespace segue::router::mqtt {
 
@@ -35,12 +36,12 @@ Violation Publisher::resolve_alias(Publish& packet) {
   return {};
 }
 
-bool Publisher::publish(Publish& packet) {
+Step Publisher::publish(Publish& packet) {
   const Session* const session = context_.link.session();
-  if (session == nullptr) return false;  // the connection is about to close
+  if (session == nullptr) return Step::kRetryLater;  // the connection is about to close
   if (const Violation violation = resolve_alias(packet)) {
     context_.fail(*violation);
-    return true;
+    return Step::kDone;
   }
   Reply reply{packet.qos == 1 ? Type::kPubAck : Type::kPubRec, packet.packet_id};
   const auto known = packet.qos == 2 ? unreleased_.find(packet.packet_id) : unreleased_.end();
@@ -49,7 +50,7 @@ bool Publisher::publish(Publish& packet) {
       (known->second.seq() == 0 || known->second.producer_id() == producer)) {
     reply.is_repeat = known->second.seq() != 0;
     replies_.push_back(std::move(reply));
-    return true;
+    return Step::kDone;
   }
 
   v1::MessageHeader& header = context_.services.header;
@@ -60,11 +61,9 @@ bool Publisher::publish(Publish& packet) {
   // A retained message can also meet a later subscription of its publisher.
   if (subscriptions_.has_no_local() || packet.retain)
     header.mutable_properties()->mutable_mqtt()->set_client_id(context_.client.id);
-  const std::optional<Outcome> checked = check(packet, *session);
-  if (!checked) return false;
-  if (is_error(checked->reason)) {
-    reply.outcome = *checked;
-    if (packet.qos == 0) context_.fail(*checked);
+  if (check(packet, *session, reply.outcome) == Step::kRetryLater) return Step::kRetryLater;
+  if (is_error(reply.outcome.reason)) {
+    if (packet.qos == 0) context_.fail(reply.outcome);
   } else if (known != unreleased_.end()) {
     resend(packet, known->second);
   } else {
@@ -80,24 +79,31 @@ bool Publisher::publish(Publish& packet) {
     if (packet.qos > 0) unanswered_.add(reply.seqs);
   }
   if (packet.qos > 0) replies_.push_back(std::move(reply));
-  return true;
+  return Step::kDone;
 }
 
-std::optional<Outcome> Publisher::check(const Publish& packet, const Session& session) {
-  if (packet.topic.size() > kMaxTopicBytes)
-    return Outcome{Reason::kInvalidTopic, "the topic is longer than 255 bytes"};
-  if (!packet.retain) return Outcome();
+Step Publisher::check(const Publish& packet, const Session& session, Outcome& refusal) {
+  if (packet.topic.size() > kMaxTopicBytes) {
+    refusal = {Reason::kInvalidTopic, "the topic is longer than 255 bytes"};
+    return Step::kDone;
+  }
+  if (!packet.retain) return Step::kDone;
   // The retained copy needs no permission, so it depends on that of the message itself.
-  if (const auto error = context_.services.core.check_publish(session, context_.services.header))
-    return outcome_of(*error);
-  if (declare_error_ != nullptr) return *std::exchange(declare_error_, nullptr);
-  if (context_.find_queue(kMqttRetainedQueue) != nullptr) return Outcome();
+  if (const auto error = context_.services.core.check_publish(session, context_.services.header)) {
+    refusal = outcome_of(*error);
+    return Step::kDone;
+  }
+  if (declare_error_ != nullptr) {
+    refusal = *std::exchange(declare_error_, nullptr);
+    return Step::kDone;
+  }
+  if (context_.find_queue(kMqttRetainedQueue) != nullptr) return Step::kDone;
   context_.request(internal_declare(kMqttRetainedQueue),
                    [this](const v1::Reply& reply, const SharedBytes&) {
                      if (reply.has_error())
                        declare_error_ = std::make_unique<Outcome>(outcome_of(reply.error()));
                    });
-  return std::nullopt;
+  return Step::kRetryLater;
 }
 
 NumberRange Publisher::send(const Publish& packet) {
@@ -159,7 +165,7 @@ void Publisher::on_error(NumberRange seqs, const v1::Error& error) {
   for (std::uint64_t seq = seqs.first; seq <= seqs.last; ++seq) {
     if (unanswered_.contains(seq)) {
       errors_.emplace(seq, outcome);
-    } else if (code_from_number(error.code()) != Code::kQueueFull) {
+    } else if (!rabbitmq::may_drop_silently(error)) {
       context_.fail(*outcome);  // QoS 0 has no other way to report an error
     }
   }

@@ -29,8 +29,8 @@ class Publisher {
   void restore(const v1::MqttSessionRecord& record);
   void describe(v1::MqttSessionRecord& record) const;
 
-  /// Returns false if the packet must be passed again after the pending request.
-  bool publish(Publish& packet);
+  /// Returns kRetryLater if the packet must be passed again after the pending request.
+  Step publish(Publish& packet);
   /// Handles a PUBREL.
   void release(std::uint16_t packet_id);
   void on_confirm(const v1::Confirm& confirm);
@@ -57,9 +57,9 @@ class Publisher {
   using Unreleased = v1::MqttSessionRecord::Inbound;
 
   Violation resolve_alias(Publish& packet);
-  /// Returns the reason why the message in Services::header is refused, or else success. Returns
-  /// nullopt after requesting the queue for retained messages.
-  std::optional<Outcome> check(const Publish& packet, const Session& session);
+  /// Sets `refusal` if the message in Services::header is refused. Returns kRetryLater after
+  /// requesting the queue for retained messages.
+  Step check(const Publish& packet, const Session& session, Outcome& refusal);
   /// Returns the sequence numbers of the new messages.
   NumberRange send(const Publish& packet);
   void resend(const Publish& packet, const Unreleased& original);

@@ -20,8 +20,7 @@ void RetainedReader::start(const std::string& filter, std::function<void()> done
   const bool has_store = context_.find_queue(kMqttRetainedQueue) != nullptr;
   if (has_store) scans_.push_back({filter});
   if (!done) return;
-  if (!has_store || failing_ || reading_ || scans_.size() > kMaxScansWithPages ||
-      !context_.link.can_request()) {
+  if (!has_store || failing_ || reading_ || scans_.size() > kMaxScansWithPages) {
     return done();
   }
   ++context_.pending_requests;
@@ -56,18 +55,23 @@ void RetainedReader::read(std::list<Scan>::iterator scan) {
   v1::Browse& browse = *request.mutable_browse();
   browse.set_queue(kMqttRetainedQueue);
   std::string key = level_key_of_topic(scan->filter);
-  has_wildcard(scan->filter) ? browse.set_key_pattern(std::move(key))
-                             : browse.set_key(std::move(key));
+  if (has_wildcard(scan->filter)) {
+    browse.set_key_pattern(std::move(key));
+  } else {
+    browse.set_key(std::move(key));
+  }
   browse.set_after_key(scan->through_key);
   browse.set_max_bytes(kRetainedPageBytes);
-  context_.link.request(request, [this, scan](const v1::Reply& reply, const SharedBytes& bodies) {
+  const auto on_reply = [this, scan](const v1::Reply& reply, const SharedBytes& bodies) {
     reading_ = false;
     failing_ = reply.has_error() && !is_not_found(reply.error());
     due_at_ = context_.services.time.now + kRetainedRetryDelay;
     if (!failing_ && !overtaken_) on_page(*scan, reply, bodies);
     if (!scan->has_message() && !scan->more) scans_.erase(scan);
     end_wait();
-  });
+  };
+  // Live messages must not wait for the repetitions, so current() schedules those.
+  context_.requests.send_once(std::move(request), on_reply);
 }
 
 void RetainedReader::on_page(Scan& scan, const v1::Reply& reply, const SharedBytes& bodies) {
@@ -84,8 +88,7 @@ RetainedReader::Scan* RetainedReader::current() {
     Scan& scan = scans_.front();
     if (scan.has_message()) return &scan;
     if (!scan.more) continue;
-    if ((!failing_ || context_.services.time.now >= due_at_) && context_.link.can_request())
-      read(scans_.begin());
+    if (!failing_ || context_.services.time.now >= due_at_) read(scans_.begin());
     break;
   }
   return nullptr;

@@ -82,7 +82,8 @@ void SessionQueue::take_over(bool may_resume) {
     if (resumes) return update_expiry(finisher());
     id_ = consumer_ = 0;
     context_.request(delete_request(name()), [this](const v1::Reply& deleted, const SharedBytes&) {
-      deleted.has_error() && !is_not_found(deleted.error()) ? finisher()(deleted, {}) : create();
+      if (deleted.has_error() && !is_not_found(deleted.error())) return finisher()(deleted, {});
+      create();
     });
   });
 }
@@ -119,16 +120,15 @@ void SessionQueue::consume(Context::OnReply then) {
   const v1::QueueDefinition* const queue = context_.find_queue(name());
   id_ = queue == nullptr ? 0 : queue->id();
   durable_ = queue != nullptr && queue->durable();
-  consumer_ = context_.link.new_consumer_number();
   v1::Request request;
   v1::Consume& wanted = *request.mutable_consume();
   wanted.set_queue(name());
-  wanted.set_consumer(consumer_);
   wanted.set_prefetch_count(context_.services.config.mqtt.prefetch);
   wanted.set_displace(true);
   wanted.set_reports_positions(true);
   context_.request(std::move(request), [this, then](const v1::Reply& reply, const SharedBytes&) {
-    if (reply.has_error()) id_ = consumer_ = 0;
+    consumer_ = reply.consume_ok().consumer();
+    if (reply.has_error()) id_ = 0;
     then(reply, {});
   });
 }

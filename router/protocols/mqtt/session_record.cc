@@ -58,8 +58,13 @@ void SessionRecord::read() {
 void SessionRecord::require_save() {
   if (!enabled()) return;
   ++required_;
-  context_.batches.set_paused(true);
+  update_hold();
   save_now();
+}
+
+void SessionRecord::update_hold() {
+  context_.batches.set_paused(holds_output());
+  context_.output.set_held(holds_output());
 }
 
 void SessionRecord::save_later() {
@@ -96,15 +101,16 @@ void SessionRecord::start_write(std::string key, std::string value) {
 }
 
 void SessionRecord::check_ownership() {
-  if (ownership_ != Ownership::kInDoubt || !context_.link.can_request()) return;
+  if (ownership_ != Ownership::kInDoubt) return;
   ownership_ = Ownership::kChecking;
   // The reply follows the notice that the session's consumer was displaced.
   v1::Request request;
   request.mutable_queue_status()->set_name(session_queue_name(context_.client.id));
-  context_.link.request(request, [this](const v1::Reply& reply, const SharedBytes&) {
-    if (reply.has_error()) context_.fail(outcome_of(reply.error()));
-    if (!context_.failure) ownership_ = Ownership::kCertain;
-  });
+  context_.requests.send_once(std::move(request),
+                              [this](const v1::Reply& reply, const SharedBytes&) {
+                                if (reply.has_error()) context_.fail(outcome_of(reply.error()));
+                                if (!context_.failure) ownership_ = Ownership::kCertain;
+                              });
 }
 
 void SessionRecord::poll() {
@@ -113,14 +119,14 @@ void SessionRecord::poll() {
   const bool is_owner = ownership_ == Ownership::kCertain;
   if (!is_owner && !context_.failure) return;
   const Outcome written = *std::exchange(courier_, nullptr)->poll();
-  const Outcome outcome = is_owner ? written : *context_.failure;
+  const Outcome outcome = is_owner ? written : context_.failure_outcome();
   if (is_error(outcome.reason)) {
     queue_id_ = 0;
     due_at_ = TimePoint::max();
     return context_.fail({outcome.reason, "cannot store the session's state: " + outcome.text});
   }
   saved_ = writing_;
-  context_.batches.set_paused(holds_output());
+  update_hold();
   if (on_read_) read();
 }
 

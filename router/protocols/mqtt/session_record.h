@@ -37,7 +37,7 @@ class SessionRecord {
 
   /// Handles the end of a write.
   void poll();
-  /// Starts a write if one is due. Call at the end of each turn.
+  /// Starts a write if one is due. Call after reading all available packets.
   void write();
   TimePoint next_timer() const { return courier_ ? TimePoint::max() : due_at_; }
 
@@ -57,6 +57,8 @@ class SessionRecord {
 
   bool enabled() const { return queue_id_ != 0; }
   void start_write(std::string key, std::string value);
+  /// Holds back the publishes and the output while holds_output() is true.
+  void update_hold();
   void read();
   void check_ownership();
 

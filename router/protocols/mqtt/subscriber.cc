@@ -52,12 +52,10 @@ void Subscriber::resume(std::function<void()> done) {
     job_->packet.entries.push_back({filter, subscription.options});
 }
 
-bool Subscriber::advance() {
-  bool progress = false;
+void Subscriber::advance() {
   // Earlier publishes come first, so that a subscription finds their retained messages.
   while (!idle() && context_.pending_requests == 0 && context_.batches.empty() &&
          !context_.failure && !context_.must_yield()) {
-    progress = true;
     context_.spend(kFilterWork);
     if (job_->reasons.size() == job_->packet.entries.size()) {
       finish();
@@ -69,7 +67,6 @@ bool Subscriber::advance() {
       remove_bindings();
     }
   }
-  return progress;
 }
 
 // ---- requests
@@ -78,9 +75,11 @@ std::string Subscriber::shared_queue() const {
   return std::string(kMqttSharePrefix) + entry().filter.substr(kSharePrefix.size());
 }
 
-void Subscriber::request(v1::Request message, Step next) {
+void Subscriber::request(v1::Request message, Action next) {
   context_.request(std::move(message), [this, next](const v1::Reply& reply, const SharedBytes&) {
-    reply.has_error() ? end_filter(outcome_of(reply.error())) : (this->*next)();
+    if (reply.has_error()) return end_filter(outcome_of(reply.error()));
+    if (reply.has_consume_ok()) job_->consumer = reply.consume_ok().consumer();
+    (this->*next)();
   });
 }
 
@@ -101,7 +100,7 @@ v1::BindingDefinition Subscriber::session_binding() const {
   return binding;
 }
 
-void Subscriber::bind(const v1::BindingDefinition& binding, bool exists, Step next) {
+void Subscriber::bind(const v1::BindingDefinition& binding, bool exists, Action next) {
   v1::Request message;
   copy_binding(binding, *message.mutable_bind());
   const CatalogState& catalog = context_.services.catalog.state();
@@ -160,7 +159,6 @@ void Subscriber::consume_shared_queue() {
   v1::Request message;
   v1::Consume& consume = *message.mutable_consume();
   consume.set_queue(shared_queue());
-  consume.set_consumer(job_->consumer = context_.link.new_consumer_number());
   // Messages that wait for this client could have gone to another member.
   consume.set_prefetch_count(std::min<std::uint32_t>(context_.client.receive_maximum,
                                                      context_.services.config.mqtt.prefetch));
@@ -171,7 +169,8 @@ void Subscriber::open_session_queue() {
   // Only a kept session needs to remember its shared subscriptions.
   if (is_shared(entry().filter) && !queue_.is_durable()) return add_subscription();
   queue_.ensure([this](const Outcome& outcome) {
-    is_error(outcome.reason) ? end_filter(outcome) : bind_session_queue();
+    if (is_error(outcome.reason)) return end_filter(outcome);
+    bind_session_queue();
   });
 }
 
@@ -214,7 +213,8 @@ void Subscriber::remove_bindings() {
     return end_filter({});
   }
   const auto granted = [this] { end_filter({Reason{entry().options.qos}}); };
-  sends_retained_ ? retained_.start(entry().filter, granted) : granted();
+  if (sends_retained_) return retained_.start(entry().filter, granted);
+  granted();
 }
 
 void Subscriber::end_filter(const Outcome& outcome) {

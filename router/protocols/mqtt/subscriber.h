@@ -25,8 +25,8 @@ class Subscriber {
   /// Loads the subscriptions of a resumed session, checks their permissions, and joins the shared
   /// ones. Calls `done`, or fails the connection. Requires idle().
   void resume(std::function<void()> done);
-  /// Continues the current packet. Returns true if it has done anything.
-  bool advance();
+  /// Continues the current packet.
+  void advance();
   bool idle() const { return job_ == nullptr; }
   /// Returns true if the session's queue or a shared subscription depends on the consumer.
   bool uses(std::uint64_t consumer) const {
@@ -36,7 +36,7 @@ class Subscriber {
   std::uint64_t memory_bytes() const { return idle() ? 0 : job_->bytes; }
 
  private:
-  using Step = void (Subscriber::*)();
+  using Action = void (Subscriber::*)();
   struct Job {
     Type type;
     Subscribe packet;
@@ -51,9 +51,9 @@ class Subscriber {
   const Subscribe::Entry& entry() const { return job_->packet.entries[job_->reasons.size()]; }
   std::string shared_queue() const;
   /// Sends a request, and continues with `next` unless it fails.
-  void request(v1::Request message, Step next);
+  void request(v1::Request message, Action next);
   /// Binds the queue, unless the binding `exists` and the user may still create it.
-  void bind(const v1::BindingDefinition& binding, bool exists, Step next);
+  void bind(const v1::BindingDefinition& binding, bool exists, Action next);
   v1::BindingDefinition binding_of(const std::string& queue, std::string key) const;
   v1::BindingDefinition session_binding() const;
   void cancel(std::uint64_t consumer);

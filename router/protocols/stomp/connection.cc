@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "common/crypto/password.h"
 #include "common/rules/catalog_checks.h"
 #include "router/base/errors.h"
 #include "router/base/url.h"
@@ -16,19 +15,19 @@ namespace {
 constexpr FrameReader::Limits kLimitsBeforeLogin{16 << 10, 1 << 10};
 constexpr std::size_t kMaxHeadBytes = 128 << 10;
 
+constexpr ProtocolProfile kProfile{
+    .name = "stomp",
+    .dialect = {.reply_queue_per_consumer = true,
+                .repeats_headers = true,
+                .reports_timeouts = true,
+                .strict_user_id = true,
+                // A MESSAGE has the subscription's id up to three times, and escapes can double it.
+                .tag_weight = 6},
+    .max_header_bytes = 2 * kMaxHeadBytes};
+
 /// Rounds a heartbeat interval to whole seconds, as RabbitMQ does.
 std::chrono::milliseconds granted_interval(std::uint32_t requested_ms) {
   return std::chrono::seconds(requested_ms == 0 ? 0 : std::max(requested_ms / 1000, 1u));
-}
-
-Credentials read_credentials(const Frame& connect, const Context& context) {
-  Credentials login{std::string(connect.text("login")), std::string(connect.text("passcode")), {}};
-  if (!login.user.empty() || !login.password.empty()) return login;
-  const std::string& certified = context.socket.certificate_name();
-  login.has_certificate = !certified.empty();
-  login.user = login.has_certificate ? certified : context.services.config.stomp.anonymous_user;
-  login.is_default_user = !login.has_certificate && !login.user.empty();
-  return login;
 }
 
 Status login_refused(std::string_view user) {
@@ -41,11 +40,17 @@ Status vhost_refused(std::string_view vhost) {
 }
 
 /// Converts the result of a frame that is never repeated.
-Result<bool> finished(const Status& status) {
-  return status.is_ok() ? Result<bool>(true) : status;
+Result<Step> finished(const Status& status) {
+  SEGUE_RETURN_IF_ERROR(status);
+  return Step::kDone;
 }
 
 }  // namespace
+
+Connection::Connection(const WireServices& services, const tcp::SocketEvent& opened,
+                       std::function<void()> on_work)
+    : SessionConnection(kProfile, services, context_, context_.output, opened, std::move(on_work)),
+      context_(services, opened, *this) {}
 
 // ---- frames
 
@@ -54,27 +59,31 @@ bool Connection::holds_input() const {
          transactions_.is_settling() || (awaits_confirms_ && !context_.batches.empty());
 }
 
-bool Connection::read_frame() {
+Step Connection::read_frame() {
   InputBuffer& input = context_.socket.input();
   const FrameReader::Limits limits{kMaxHeadBytes,
                                    context_.services.config.limits.max_message_bytes};
   const Result<const Frame*> frame =
       reader_.peek(input, context_.output.version(), has_opened() ? limits : kLimitsBeforeLogin);
   if (!frame) context_.fail(frame.status());
-  if (!frame || *frame == nullptr) return false;
+  if (!frame || *frame == nullptr) return Step::kRetryLater;
   context_.spend(reader_.memory_bytes());  // grows with the number and the size of the headers
   awaits_confirms_ = false;
-  const Result<bool> done = execute(**frame);
-  if (done && !*done) return true;
-  if (!done) transactions_.on_refused(**frame);
+  const Result<Step> step = execute(**frame);
+  // The frame stays in the input. It is executed again as soon as holds_input() allows.
+  if (step && *step == Step::kRetryLater) return Step::kDone;
+  if (!step) transactions_.on_refused(**frame);
   reader_.consume(input);
-  if (done) return true;
-  closes_connection(done.status()) ? context_.fail(done.status())
-                                   : context_.receipts.add_error(done.status());
-  return true;
+  if (step) return Step::kDone;
+  if (closes_connection(step.status())) {
+    context_.fail(step.status());
+  } else {
+    context_.receipts.add_error(step.status());
+  }
+  return Step::kDone;
 }
 
-Result<bool> Connection::execute(const Frame& frame) {
+Result<Step> Connection::execute(const Frame& frame) {
   const std::string_view command = frame.command;
   if (command == "CONNECT" || command == "STOMP") return finished(connect(frame));
   if (!has_opened()) return Status(kIllegalCommand, "You must log in using CONNECT first");
@@ -83,14 +92,14 @@ Result<bool> Connection::execute(const Frame& frame) {
   if (command == "BEGIN") return finished(transactions_.begin(frame));
   if (command == "ABORT") return finished(transactions_.abort(frame));
   if (command == "COMMIT") {
-    Result<bool> committed = transactions_.commit(frame);
-    awaits_confirms_ = committed && !*committed;
+    Result<Step> committed = transactions_.commit(frame);
+    awaits_confirms_ = committed && *committed == Step::kRetryLater;
     return committed;
   }
   if (command == "SUBSCRIBE" || command == "UNSUBSCRIBE") {
     // A change of bindings must not overtake the earlier publishes.
     awaits_confirms_ = !context_.batches.empty();
-    if (awaits_confirms_) return false;
+    if (awaits_confirms_) return Step::kRetryLater;
     publisher_.forget();
     return command == "SUBSCRIBE" ? subscriptions_.subscribe(frame)
                                   : finished(subscriptions_.unsubscribe(frame));
@@ -101,7 +110,7 @@ Result<bool> Connection::execute(const Frame& frame) {
   }
   if (const std::string* const receipt = frame.find("receipt")) last_receipt_ = *receipt;
   close_gracefully();
-  return true;
+  return Step::kDone;
 }
 
 void Connection::advance() {
@@ -111,15 +120,9 @@ void Connection::advance() {
   if (!context_.delivering) subscriptions_.stop();
 }
 
-void Connection::on_session_event(SessionLink::Event& event) {
-  if (event.delivery) {
-    const Result<DeliveredBatch> delivery = DeliveredBatch::parse(*event.delivery, event.bodies);
-    delivery ? subscriptions_.on_delivery(*delivery) : context_.fail(delivery.status());
-  } else if (event.frame.has_confirm()) {
-    publisher_.on_confirm(event.frame.confirm());
-  } else if (event.frame.has_consumer_cancelled()) {
-    subscriptions_.on_cancelled(event.frame.consumer_cancelled());
-  }
+void Connection::on_session_frame(v1::RouterFrame& frame, const SharedBytes& /*bodies*/) {
+  if (frame.has_confirm()) publisher_.on_confirm(frame.confirm());
+  if (frame.has_consumer_cancelled()) subscriptions_.on_cancelled(frame.consumer_cancelled());
 }
 
 void Connection::write_heartbeat() {
@@ -149,11 +152,8 @@ Status Connection::negotiate_heartbeats(const Frame& frame) {
   const std::optional<std::uint32_t> sends_ms = part(0), expects_ms = part(1);
   if (!sends_ms || !expects_ms)
     return Status(kBadConnect, "the header 'heart-beat' must be two numbers, such as 10000,10000");
-  const std::chrono::milliseconds output = granted_interval(*expects_ms);
-  const std::chrono::milliseconds input = granted_interval(*sends_ms);
-  heartbeats_ = fmt::format("{},{}", output.count(), input.count());
-  // RabbitMQ also disconnects a silent client within three intervals.
-  set_heartbeats(output / 2, 3 * input);
+  output_interval_ = granted_interval(*expects_ms);
+  input_interval_ = granted_interval(*sends_ms);
   return {};
 }
 
@@ -161,43 +161,30 @@ Status Connection::connect(const Frame& frame) {
   if (has_opened()) return Status(kBadConnect, "the client has already logged in");
   SEGUE_RETURN_IF_ERROR(negotiate_version(frame));
   SEGUE_RETURN_IF_ERROR(negotiate_heartbeats(frame));
-  const WireServices& services = context_.services;
-  Credentials login = read_credentials(frame, context_);
-  if (login.user.size() > kMaxPasswordBytes || !is_utf8(login.user) ||
-      is_oversized_secret(login.password)) {
-    return login_refused(login.user);
-  }
-  const std::string_view vhost = frame.text("host", services.config.stomp.vhost);
+  const StompConfig& config = context_.services.config.stomp;
+  const std::string_view vhost = frame.text("host", config.vhost);
   if (vhost.empty() || vhost.size() > kMaxNameBytes || !is_utf8(vhost)) return vhost_refused(vhost);
-  context_.vhost = vhost;
-  context_.user = login.user;
-
-  Session::Identity identity;
-  identity.protocol = "stomp";
-  identity.protocol_version = kVersionNames[static_cast<int>(context_.output.version())];
-  identity.vhost = vhost;
-  identity.producer_id = fmt::format("stomp-{:x}-{:x}", services.incarnation, number_);
-  identity.mechanism = login.has_certificate ? "EXTERNAL" : "PLAIN";
-  identity.dialect = {
-      .reply_queue_per_consumer = true,
-      .repeats_headers = true,
-      .reports_timeouts = true,
-      // A MESSAGE has the subscription's id up to three times, and escapes can double it.
-      .tag_weight = 6};
-  identity.max_header_bytes =
-      std::min<std::uint64_t>(2 * kMaxHeadBytes, services.config.limits.max_frame_bytes / 2);
-  log_in(std::move(identity), std::move(login));
-  return {};
+  Login login{
+      .credentials = credentials_or_default(frame.text("login"), frame.text("passcode"),
+                                            config.anonymous_user),
+      .vhost = std::string(vhost),
+      .heartbeat = 3 * input_interval_ / 2,
+      .protocol_version = std::string(kVersionNames[static_cast<int>(context_.output.version())])};
+  const Status started = log_in(std::move(login));
+  return started.code() == Code::kAccessRefused ? login_refused(frame.text("login")) : started;
 }
 
 void Connection::on_logged_in() {
+  // RabbitMQ also disconnects a silent client within three intervals.
+  set_heartbeats(output_interval_ / 2, 3 * input_interval_);
+  const std::string heartbeats =
+      fmt::format("{},{}", output_interval_.count(), input_interval_.count());
   const Session& session = *context_.link.session();
-  if (session.principal().token != nullptr) context_.user = session.user();
   context_.session_name = fmt::format("session-{:016x}", session.id().value);
   const AmqpConfig& product = context_.services.config.amqp;
   context_.output.frame("CONNECTED", {{"server", product.product + "/" + product.version},
                                       {"session", context_.session_name},
-                                      {"heart-beat", heartbeats_},
+                                      {"heart-beat", heartbeats},
                                       {"version", session.identity().protocol_version}});
 }
 

@@ -44,7 +44,7 @@ std::string percent_encoded(std::string_view name) {
   for (const char character : name) {
     const auto byte = static_cast<unsigned char>(character);
     const bool is_plain = byte >= 32 && byte < 128 && character != '/' && character != '%';
-    is_plain ? text += character : text += fmt::format("%{:02X}", byte);
+    text += is_plain ? std::string(1, character) : fmt::format("%{:02X}", byte);
   }
   return text;
 }

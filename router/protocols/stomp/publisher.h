@@ -16,9 +16,11 @@ class Publisher {
   Publisher(Context& context, Subscriptions& subscriptions)
       : context_(context), subscriptions_(subscriptions) {}
 
-  /// Returns a serialized MessageHeader, valid until the next call. Returns null if the frame must
-  /// be repeated after a request, which declares its queue or its reply queue.
-  Result<const std::string*> convert(const Frame& send);
+  /// Converts the headers of a frame. Returns kRetryLater if that must be repeated after a request,
+  /// which declares the frame's queue or its reply queue.
+  Result<Step> convert(const Frame& send);
+  /// Returns the serialized MessageHeader of the last convert(). Requires that it has succeeded.
+  const std::string& header() const { return last_->serialized; }
   /// Publishes a message, and adds its receipt unless that is null.
   void publish(std::string_view header, std::string_view body, const std::string* receipt,
                Origin origin);

@@ -31,7 +31,11 @@ void Receipts::write_ready() {
   const std::uint64_t lowest = unconfirmed_.empty() ? UINT64_MAX : unconfirmed_.front().first;
   for (; !waiting_.empty() && waiting_.front().after_publish < lowest; waiting_.pop_front()) {
     const Answer& answer = waiting_.front();
-    answer.error.is_ok() ? output_.receipt(answer.id) : output_.error(answer.error);
+    if (answer.error.is_ok()) {
+      output_.receipt(answer.id);
+    } else {
+      output_.error(answer.error);
+    }
     bytes_ -= answer.bytes();
   }
 }

@@ -10,6 +10,7 @@
 #include "router/base/url.h"
 #include "router/protocols/stomp/messages.h"
 #include "router/rabbitmq/fields.h"
+#include "router/rabbitmq/rules.h"
 
 namespace segue::router::stomp {
 
@@ -79,7 +80,7 @@ std::function<void()> receipt_for(const Frame& frame, Receipts& receipts) {
 
 // ---- subscribing
 
-Result<bool> Subscriptions::subscribe(const Frame& frame) {
+Result<Step> Subscriptions::subscribe(const Frame& frame) {
   SEGUE_ASSIGN_OR_RETURN(name, subscription_name(frame));
   SEGUE_ASSIGN_OR_RETURN(destination, destination_of(frame));
   if (by_name_.contains(name)) {
@@ -96,19 +97,19 @@ Result<bool> Subscriptions::subscribe(const Frame& frame) {
   }
   SEGUE_ASSIGN_OR_RETURN(request, consume_request(frame, subscription.mode));
   request.mutable_consume()->set_tag(printable(name));
-  Step done = receipt_for(frame, context_.receipts);
+  Callback done = receipt_for(frame, context_.receipts);
   if (!destination.exchange.empty()) {
     SEGUE_ASSIGN_OR_RETURN(declare, declare_request(frame, destination));
     consume_bound(std::move(subscription), destination, std::move(declare), std::move(request),
                   std::move(done));
-    return true;
+    return Step::kDone;
   }
-  SEGUE_ASSIGN_OR_RETURN(waits, context_.declare_queue(frame, destination));
-  if (waits) return false;
+  SEGUE_ASSIGN_OR_RETURN(declared, context_.declare_queue(frame, destination));
+  if (declared == Step::kRetryLater) return declared;
   if (is_reply_queue(destination.key)) direct_reply_name_ = name;
   subscription.queue = destination.key;
   consume(std::move(subscription), std::move(request), done);
-  return true;
+  return Step::kDone;
 }
 
 Result<v1::Request> Subscriptions::consume_request(const Frame& frame, AckMode mode) {
@@ -126,15 +127,16 @@ Result<v1::Request> Subscriptions::consume_request(const Frame& frame, AckMode m
   return request;
 }
 
-void Subscriptions::consume(Subscription subscription, v1::Request request, const Step& done,
-                            const Step& failed) {
+void Subscriptions::consume(Subscription subscription, v1::Request request, const Callback& done,
+                            const Callback& failed) {
   request.mutable_consume()->set_queue(subscription.queue);
   // A client that has left must receive nothing, but its auto-delete queue needs a consumer to end.
   request.mutable_consume()->set_paused(!context_.delivering);
-  context_.requests.send(std::move(request), [=, this](const v1::Reply& reply) mutable {
+  auto on_reply = [=, this](const v1::Reply& reply, const SharedBytes&) mutable {
     if (reply.has_error()) {
       context_.fail(reply.error());
-      return failed ? failed() : void();
+      if (failed) failed();
+      return;
     }
     const std::uint64_t consumer = reply.consume_ok().consumer();
     if (is_reply_queue(subscription.queue))
@@ -144,11 +146,12 @@ void Subscriptions::consume(Subscription subscription, v1::Request request, cons
     consumers_[consumer] = std::move(subscription);
     if (stopped_) cancel(consumer, [] {});
     done();
-  });
+  };
+  context_.requests.send(std::move(request), std::move(on_reply));
 }
 
 void Subscriptions::consume_bound(Subscription subscription, const Destination& destination,
-                                  v1::Request declare, v1::Request request, Step done) {
+                                  v1::Request declare, v1::Request request, Callback done) {
   if (destination.kind == Destination::Kind::kTopic) subscription.topic = destination.key;
   context_.request(std::move(declare), [=, this](const v1::Reply& declared) mutable {
     const std::string queue = subscription.queue = declared.queue_declare_ok().name();
@@ -162,14 +165,14 @@ void Subscriptions::consume_bound(Subscription subscription, const Destination& 
           std::move(bind), [=, this](const v1::Reply&) { consume(subscription, request, done); });
     }
     // A new queue is bound last, so that an interruption leaves no queue that fills forever.
-    const Step delete_queue = [this, queue] {
+    const Callback delete_queue = [this, queue] {
       v1::Request removal;
       removal.mutable_queue_delete()->set_name(queue);
       removal.mutable_queue_delete()->set_if_empty(true);
       context_.request(std::move(removal), [](const v1::Reply&) {});
     };
-    const Step bind_queue = [=, this] {
-      context_.requests.send(bind, [=, this](const v1::Reply& reply) {
+    const Callback bind_queue = [=, this] {
+      context_.requests.send(bind, [=, this](const v1::Reply& reply, const SharedBytes&) {
         if (!reply.has_error()) return done();
         context_.fail(reply.error());
         delete_queue();
@@ -179,7 +182,7 @@ void Subscriptions::consume_bound(Subscription subscription, const Destination& 
   });
 }
 
-Result<bool> Subscriptions::resolve_reply_to(std::string& reply_to) {
+Result<Step> Subscriptions::resolve_reply_to(std::string& reply_to) {
   if (is_reply_queue(reply_to)) {
     const auto found = by_name_.find(direct_reply_name_);
     if (found == by_name_.end() ||
@@ -187,17 +190,17 @@ Result<bool> Subscriptions::resolve_reply_to(std::string& reply_to) {
       return Status(Code::kPreconditionFailed, "fast reply consumer does not exist");
     }
     reply_to = consumers_.at(found->second).queue;
-    return true;
+    return Step::kDone;
   }
   const Result<Destination> destination = parse_destination(reply_to);
   if (!destination) return Status(kBadValue, "reply-to: " + destination.status().message());
-  if (destination->kind != Destination::Kind::kTempQueue) return true;
+  if (destination->kind != Destination::Kind::kTempQueue) return Step::kDone;
   if (destination->key.size() > kMaxNameBytes)
     return Status(kBadValue, fmt::format("reply-to: the name exceeds {} bytes", kMaxNameBytes));
   const std::string name = fmt::format("{}{}{}", kIdPrefix, kTempQueuePrefix, destination->key);
   if (const auto found = by_name_.find(name); found != by_name_.end()) {
     reply_to = consumers_.at(found->second).queue;
-    return true;
+    return Step::kDone;
   }
   v1::Request declare;
   declare.mutable_queue_declare()->set_exclusive(true);
@@ -208,7 +211,7 @@ Result<bool> Subscriptions::resolve_reply_to(std::string& reply_to) {
     request.mutable_consume()->set_tag(printable(name));
     consume({.name = name, .queue = declared.queue_declare_ok().name()}, std::move(request), [] {});
   });
-  return false;
+  return Step::kRetryLater;
 }
 
 // ---- ending subscriptions
@@ -228,7 +231,7 @@ Status Subscriptions::unsubscribe(const Frame& frame) {
   const Subscription& subscription = consumers_.at(consumer);
   const bool deletes_queue = subscription.topic && is_durable(frame) &&
                              subscription_queue(frame, *subscription.topic) == subscription.queue;
-  const Step done = receipt_for(frame, context_.receipts);
+  const Callback done = receipt_for(frame, context_.receipts);
   cancel(consumer, [=, this, queue = subscription.queue] {
     end(consumer);
     if (!deletes_queue) return done();
@@ -239,13 +242,14 @@ Status Subscriptions::unsubscribe(const Frame& frame) {
   return {};
 }
 
-void Subscriptions::cancel(std::uint64_t consumer, const Step& done) {
+void Subscriptions::cancel(std::uint64_t consumer, const Callback& done) {
   consumers_.at(consumer).cancelling = true;
   context_.link.flush_settlements();
   v1::Request request;
   request.mutable_cancel()->set_consumer(consumer);
   // An error means that the consumer has already ended.
-  context_.requests.send(std::move(request), [done](const v1::Reply&) { done(); });
+  context_.requests.send(std::move(request),
+                         [done](const v1::Reply&, const SharedBytes&) { done(); });
 }
 
 void Subscriptions::on_cancelled(const v1::ConsumerCancelled& notice) {
@@ -299,9 +303,8 @@ void Subscriptions::clear() {
 // ---- deliveries
 
 std::string Subscriptions::convert_header(std::string_view serialized, bool has_count,
-                                          bool has_offset) const {
+                                          bool has_offset, v1::MessageHeader& header) const {
   context_.spend(4 * serialized.size());
-  v1::MessageHeader header;
   // The publisher's router has checked that the header can be parsed.
   if (!header.ParseFromArray(serialized.data(), static_cast<int>(serialized.size())))
     header.Clear();
@@ -338,24 +341,30 @@ void Subscriptions::on_delivery(const DeliveredBatch& delivery) {
   const MessageBatch& messages = delivery.messages();
   const std::string_view name = subscription.name;
   const std::uint64_t start = output.offset();
+  v1::MessageHeader header;
   std::string shared_lines, lines;
   for (std::uint32_t message = 0; message < delivery.count(); ++message) {
     const std::optional<std::uint64_t> offset = delivery.offset(message);
     if (message == 0 || messages.header_number(message) != messages.header_number(message - 1))
-      shared_lines = convert_header(messages.header(message), reports_count, offset.has_value());
+      shared_lines =
+          convert_header(messages.header(message), reports_count, offset.has_value(), header);
     const std::string id = fmt::format("{}@@{}@@{}", name, context_.session_name,
                                        subscription.tag_offset + delivery.tag(message));
     lines.clear();
     if (name.starts_with(kIdPrefix))
       output.append_header(lines, "subscription", name.substr(kIdPrefix.size()));
     if (needs_ack && output.version() == Version::k12) output.append_header(lines, "ack", id);
-    if (const std::uint32_t count = delivery.delivery_count(message); reports_count && count > 0)
-      output.append_header(lines, kDeliveryCountHeader, std::to_string(count));
+    rabbitmq::DeliveryCount count;
+    if (reports_count) {
+      count = rabbitmq::reported_delivery_count(context_.services.catalog.state(), context_.vhost,
+                                                header, delivery.delivery_count(message));
+    }
+    if (count.value > 0)
+      output.append_header(lines, kDeliveryCountHeader, std::to_string(count.value));
     if (offset) output.append_header(lines, kStreamOffset, std::to_string(*offset));
-    output.frame(
-        "MESSAGE",
-        {{"message-id", id}, {"redelivered", delivery.redelivered(message) ? "true" : "false"}},
-        lines += shared_lines, messages.body(message));
+    const bool redelivered = count.value > 0 || delivery.redelivered(message);
+    output.frame("MESSAGE", {{"message-id", id}, {"redelivered", redelivered ? "true" : "false"}},
+                 lines += shared_lines, messages.body(message));
   }
   context_.link.on_delivered(delivery.consumer(), delivery.tag(delivery.count() - 1),
                              {start, output.offset() - 1});

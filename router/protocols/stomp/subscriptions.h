@@ -24,12 +24,12 @@ class Subscriptions {
 
   explicit Subscriptions(Context& context) : context_(context) {}
 
-  /// Returns false if the frame must be repeated after a request.
-  Result<bool> subscribe(const Frame& frame);
+  /// Returns kRetryLater if the frame must be repeated after a request.
+  Result<Step> subscribe(const Frame& frame);
   Status unsubscribe(const Frame& frame);
-  /// Replaces a `reply-to` that stands for one of this connection's queues. Returns false if that
-  /// must be repeated after a request, which creates the queue.
-  Result<bool> resolve_reply_to(std::string& reply_to);
+  /// Replaces a `reply-to` that stands for one of this connection's queues. Returns kRetryLater if
+  /// that must be repeated after a request, which creates the queue.
+  Result<Step> resolve_reply_to(std::string& reply_to);
 
   void on_delivery(const DeliveredBatch& delivery);
   void on_cancelled(const v1::ConsumerCancelled& notice);
@@ -62,19 +62,21 @@ class Subscriptions {
     RangeSet unsettled = {};
     bool cancelling = false;
   };
-  using Step = std::function<void()>;
+  using Callback = std::function<void()>;
 
   Result<v1::Request> consume_request(const Frame& frame, AckMode mode);
   /// Starts the consumer, and then calls `done`.
-  void consume(Subscription subscription, v1::Request request, const Step& done,
-               const Step& failed = {});
+  void consume(Subscription subscription, v1::Request request, const Callback& done,
+               const Callback& failed = {});
   /// Declares and binds the queue of a subscription to a topic or an exchange, and consumes it.
   void consume_bound(Subscription subscription, const Destination& destination, v1::Request declare,
-                     v1::Request request, Step done);
-  void cancel(std::uint64_t consumer, const Step& done);
+                     v1::Request request, Callback done);
+  void cancel(std::uint64_t consumer, const Callback& done);
   void end(std::uint64_t consumer);
-  /// Returns the header lines that the messages with this header have in common.
-  std::string convert_header(std::string_view serialized, bool has_count, bool has_offset) const;
+  /// Parses a serialized header into `header`, and returns the lines that its messages have in
+  /// common.
+  std::string convert_header(std::string_view serialized, bool has_count, bool has_offset,
+                             v1::MessageHeader& header) const;
 
   Context& context_;
   std::map<std::uint64_t, Subscription> consumers_;            // including the ended ones

@@ -28,23 +28,24 @@ Status Transactions::grow(Transaction& transaction, std::uint64_t bytes) {
                             limit));
 }
 
-Result<bool> Transactions::send(const Frame& frame) {
-  SEGUE_ASSIGN_OR_RETURN(header, publisher_.convert(frame));
-  if (header == nullptr) return false;
+Result<Step> Transactions::send(const Frame& frame) {
+  SEGUE_ASSIGN_OR_RETURN(converted, publisher_.convert(frame));
+  if (converted == Step::kRetryLater) return converted;
+  const std::string& header = publisher_.header();
   const std::string* const receipt = frame.find("receipt");
   if (frame.find("transaction") == nullptr) {
     using enum Publisher::Origin;
-    publisher_.publish(*header, frame.body, receipt,
+    publisher_.publish(header, frame.body, receipt,
                        frame.flag("persistent") == true ? kPersistentSend : kSend);
-    return true;
+    return Step::kDone;
   }
   SEGUE_ASSIGN_OR_RETURN(found, find(frame));
-  SEGUE_RETURN_IF_ERROR(grow(found->second, sizeof(Send) + header->size() + frame.body.size() +
+  SEGUE_RETURN_IF_ERROR(grow(found->second, sizeof(Send) + header.size() + frame.body.size() +
                                                 frame.text("receipt").size()));
   // The receipt is the message's confirm, so it waits for the commit.
-  found->second.sends.push_back({*header, std::string(frame.body),
+  found->second.sends.push_back({header, std::string(frame.body),
                                  receipt == nullptr ? std::nullopt : std::optional(*receipt)});
-  return true;
+  return Step::kDone;
 }
 
 Status Transactions::acknowledge(const Frame& frame) {
@@ -74,7 +75,7 @@ Status Transactions::begin(const Frame& frame) {
   return {};
 }
 
-Result<bool> Transactions::commit(const Frame& frame) {
+Result<Step> Transactions::commit(const Frame& frame) {
   SEGUE_ASSIGN_OR_RETURN(found, find(frame));
   Transaction& transaction = found->second;
   if (transaction.has_failed) {
@@ -91,15 +92,15 @@ Result<bool> Transactions::commit(const Frame& frame) {
   if (transaction.acknowledgements.empty()) {
     erase(found);
     context_.receipts.add(frame.find("receipt"));
-    return true;
+    return Step::kDone;
   }
   // If a publish is rejected, the messages that caused it must be redelivered.
-  if (!context_.batches.empty()) return false;
+  if (!context_.batches.empty()) return Step::kRetryLater;
   for (const auto& acknowledgement : std::exchange(transaction.acknowledgements, {}))
     subscriptions_.settle(acknowledgement);
   settling_ = true;
   context_.link.flush_settlements([this] { settling_ = false; });
-  return false;
+  return Step::kRetryLater;
 }
 
 Status Transactions::abort(const Frame& frame) {

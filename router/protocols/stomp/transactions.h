@@ -17,12 +17,12 @@ class Transactions {
   Transactions(Context& context, Subscriptions& subscriptions, Publisher& publisher)
       : context_(context), subscriptions_(subscriptions), publisher_(publisher) {}
 
-  // send() and commit() return false if the frame must be repeated. The connection then waits for
-  // its requests, and in a commit also for its publishes and while is_settling().
-  Result<bool> send(const Frame& frame);
+  // send() and commit() return kRetryLater if the frame must be repeated. The connection then waits
+  // for its requests, and in a commit also for its publishes and while is_settling().
+  Result<Step> send(const Frame& frame);
   Status acknowledge(const Frame& frame);
   Status begin(const Frame& frame);
-  Result<bool> commit(const Frame& frame);
+  Result<Step> commit(const Frame& frame);
   Status abort(const Frame& frame);
   /// Keeps the transaction of a refused frame from being committed, if the frame names one.
   void on_refused(const Frame& frame);

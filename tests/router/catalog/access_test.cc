@@ -63,6 +63,7 @@ class AccessTest : public testing::Test {
   static Principal device(const std::string& client_id, const std::string& user = "bob") {
     Principal principal(user);
     principal.client_id = client_id;
+    principal.dialect = {.uses_internal_queues = true, .accepts_qos0_permissions = true};
     return principal;
   }
   bool may_subscribe(const Principal& principal, const std::string& key) const {

@@ -190,7 +190,7 @@ class MqttMemoryTest : public RouterMemoryTest, public SessionLink::Owner {
     Session::Identity identity;
     identity.protocol = "mqtt";
     identity.vhost = "/";
-    identity.client_id = std::to_string(devices_.size());
+    identity.dialect.lightweight = true;
     SessionLink& link = devices_.emplace_back(router->session_core(), limits_, *this);
     link.open(std::move(identity), {}, Duration::max());
     return link.session() != nullptr;

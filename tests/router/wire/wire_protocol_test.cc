@@ -1,15 +1,12 @@
-// Serves a small protocol of text lines, to check that a wire protocol needs only router/core.
-#include "router/wire/wire_protocol.h"
+// Serves a small protocol of text lines, to check that a wire protocol needs only router/wire.
+#include "router/wire/session_connection.h"
 
 #include <gtest/gtest.h>
 
 #include <sstream>
 
 #include "common/crypto/password.h"
-#include "common/messages/message_batch.h"
-#include "router/wire/buffered_socket.h"
 #include "router/wire/delivery_tags.h"
-#include "router/wire/publish_batches.h"
 #include "tests/router/delivery/delivery_path_fixture.h"
 
 namespace segue::router {
@@ -22,46 +19,46 @@ class LineWriter : public OutputBuffer {
   }
 };
 
-/// The commands are "LOGIN user password", "PUBLISH queue body", "CONSUME queue" and "ACK tag".
-class LineConnection final : public WireConnection, private SessionLink::Owner {
+constexpr ProtocolProfile kLineProfile{.name = "lines", .dialect = {}, .max_header_bytes = 1024};
+
+/// The commands are "LOGIN user password", "PUBLISH queue body", "CONSUME queue", "ACK tag" and
+/// "QUIT".
+class LineConnection final : public SessionConnection {
  public:
   LineConnection(const WireServices& services, const tcp::SocketEvent& opened,
                  std::function<void()> on_work)
-      : on_work_(std::move(on_work)),
-        link_(services.core, services.config.limits, *this),
-        batches_(services.core, services.config.limits, link_),
-        socket_(opened, services, output_, link_) {}
-
-  const BufferedSocket& socket() const override { return socket_; }
-  void on_socket_event(tcp::SocketEvent& event) override { socket_.on_event(event); }
-  TimePoint on_timer() override { return TimePoint::max(); }
-  bool awaits_verification() const override { return false; }
-  void abort() override { socket_.abort(); }
-
-  Progress poll() override {
-    for (SessionLink::Event& event : link_.take_events()) on_session_event(event);
-    InputBuffer& input = socket_.input();
-    const std::uint64_t consumed = input.consumed();
-    while (!batches_.stalled() && !socket_.replies_backed_up()) {
-      const std::size_t end = input.unread().find('\n');
-      if (end == std::string_view::npos) break;
-      on_line(std::string(input.unread().substr(0, end)));
-      input.consume(end + 1);
-    }
-    batches_.flush();
-    link_.flush_settlements();
-    socket_.flush();
-    socket_.report_written();
-    socket_.allow_input(link_.session());
-    return {.logged_in = link_.session() != nullptr,
-            .finished = socket_.disconnected(),
-            .handled_bytes = input.consumed() - consumed};
-  }
+      : SessionConnection(kLineProfile, services, context_, output_, opened, std::move(on_work)),
+        context_(services, opened, output_, *this) {}
 
  private:
-  void wake() override { on_work_(); }
-  std::uint64_t memory_bytes() const override {
-    return socket_.input().memory_bytes() + output_.unwritten_bytes() + batches_.memory_bytes();
+  void on_logged_in() override { output_.line("WELCOME"); }
+  void on_session_closed(const v1::Close& close) override {
+    context_.fail(Status(code_from_number(close.code()), close.text()));
+  }
+
+  void on_delivery(DeliveredBatch& batch) override {
+    const std::uint64_t tag = tags_.add(batch.consumer(), batch.tags_from(0), /*needs_ack=*/true);
+    const std::uint64_t start = output_.offset();
+    for (std::uint32_t i = 0; i < batch.count(); ++i)
+      output_.line(fmt::format("MESSAGE {} {}", tag + i, batch.messages().body(i)));
+    context_.link.on_delivered(batch.consumer(), batch.tag(batch.count() - 1),
+                               {start, output_.offset() - 1});
+  }
+
+  void on_session_frame(v1::RouterFrame& frame, const SharedBytes& /*bodies*/) override {
+    context_.batches.on_confirm(
+        frame.confirm(), [this](ChannelNumber, NumberRange numbers, const v1::Error* error) {
+          output_.line(fmt::format("{} {}", error ? "REJECTED" : "CONFIRMED", numbers.last));
+        });
+  }
+
+  Step read_frame() override {
+    InputBuffer& input = context_.socket.input();
+    const std::size_t end = input.unread().find('\n');
+    if (end == std::string_view::npos) return Step::kRetryLater;
+    on_line(std::string(input.unread().substr(0, end)));
+    input.consume(end + 1);
+    return Step::kDone;
   }
 
   void on_line(const std::string& line) {
@@ -70,82 +67,41 @@ class LineConnection final : public WireConnection, private SessionLink::Owner {
     std::string second;
     std::istringstream(line) >> command >> first >> second;
     if (command == "LOGIN") {
-      Session::Identity identity;
-      identity.protocol = "lines";
-      identity.vhost = "/";
-      identity.address = socket_.address();
-      link_.open(std::move(identity), {first, second, socket_.address()}, Duration::max());
+      const Status started =
+          log_in({.credentials = credentials_or_default(first, second, ""), .vhost = "/"});
+      if (!started) context_.fail(started);
     } else if (command == "PUBLISH") {
       v1::MessageHeader header;
       header.set_routing_key(first);
-      batches_.add(1, ++published_, header.SerializeAsString(), second, /*needs_sync=*/true);
+      context_.batches.add(1, ++published_, header.SerializeAsString(), second,
+                           /*needs_sync=*/true);
     } else if (command == "CONSUME") {
       v1::Request request;
       request.mutable_consume()->set_queue(first);
-      request.mutable_consume()->set_consumer(link_.new_consumer_number());
-      link_.request(request, [this](v1::Reply& reply, const SharedBytes&) {
+      context_.requests.send(std::move(request), [this](v1::Reply& reply, const SharedBytes&) {
         output_.line(reply.has_error() ? "ERROR " + reply.error().text() : "CONSUMING");
       });
     } else if (command == "ACK" && tags_.mark(std::stoull(first), false, v1::OUTCOME_ACK)) {
       for (const DeliveryTags::Run& run : tags_.take_marked())
-        link_.settle(run.consumer, run.tags, run.outcome);
+        context_.link.settle(run.consumer, run.tags, run.outcome);
+    } else if (command == "QUIT") {
+      close_gracefully();
     }
   }
 
-  void on_session_event(SessionLink::Event& event) {
-    v1::RouterFrame& frame = event.frame;
-    if (event.delivery) {
-      on_delivery(*event.delivery, event.bodies);
-    } else if (frame.has_hello_ok()) {
-      output_.line("WELCOME");
-    } else if (frame.has_reply()) {
-      link_.on_reply(*frame.mutable_reply(), event.bodies);
-    } else if (frame.has_confirm()) {
-      batches_.on_confirm(frame.confirm(),
-                          [this](ChannelNumber, NumberRange numbers, const v1::Error* error) {
-                            output_.line((error != nullptr ? "REJECTED " : "CONFIRMED ") +
-                                         std::to_string(numbers.last));
-                          });
-    } else if (frame.has_close()) {
-      output_.line("CLOSED " + std::to_string(frame.close().code()));
-      socket_.close(/*end_output=*/true);
-    }
+  void advance() override {}
+  void write_close(const Status* error) override {
+    output_.line(error ? fmt::format("CLOSED {}", static_cast<int>(error->code())) : "BYE");
   }
+  void clear() override {}
 
-  void on_delivery(const v1::RawDeliver& delivery, const SharedBytes& bodies) {
-    v1::RawDeliveryBatch batch;
-    ASSERT_TRUE(batch.ParseFromString(delivery.batch()));
-    const MessageBatchPtr messages =
-        *MessageBatch::parse(SharedBytes::from(batch.messages()), bodies);
-    const NumberRange own{delivery.first_tag(), delivery.first_tag() + messages->count() - 1};
-    const std::uint64_t tag = tags_.add(delivery.consumer(), own, /*needs_ack=*/true);
-    const std::uint64_t start = output_.offset();
-    for (std::uint32_t i = 0; i < messages->count(); ++i)
-      output_.line("MESSAGE " + std::to_string(tag + i) + " " + std::string(messages->body(i)));
-    link_.on_delivered(delivery.consumer(), own.last, {start, output_.offset() - 1});
-  }
-
-  const std::function<void()> on_work_;
   LineWriter output_;
-  SessionLink link_;
-  PublishBatches batches_;
-  BufferedSocket socket_;
+  WireContext context_;
   DeliveryTags tags_;
   std::uint64_t published_ = 0;
 };
 
-class LineProtocol final : public WireProtocol {
- public:
-  explicit LineProtocol(const WireServices& services) : services_(services) {}
-
-  std::unique_ptr<WireConnection> accept(const tcp::SocketEvent& opened,
-                                         std::function<void()> wake) override {
-    return std::make_unique<LineConnection>(services_, opened, std::move(wake));
-  }
-
- private:
-  const WireServices& services_;
-};
+using LineProtocol = ProtocolOf<LineConnection, WireServices>;
 
 struct RecordingSocket final : tcp::Socket {
   void read_until(std::uint64_t offset) override { allowed = offset; }
@@ -220,6 +176,16 @@ TEST_F(WireProtocolTest, LogsInPublishesAndConsumes) {
   report({EventType::kClosed, 1});
   EXPECT_EQ(router->socket_count(), 0u);
   EXPECT_EQ(router->session_count(), 0u);
+}
+
+TEST_F(WireProtocolTest, AnswersACloseAfterTheEarlierPublishes) {
+  send("LOGIN ann secret\nPUBLISH a hello\nQUIT\n");
+  advance(seconds(2));
+  ASSERT_EQ(received(), "WELCOME\n");
+  confirm("n1", n1.publishes().at(0).publish.batch_id());
+  router->end_iteration();
+  EXPECT_EQ(received(), "CONFIRMED 1\nBYE\n");
+  EXPECT_TRUE(peer->closed);
 }
 
 TEST_F(WireProtocolTest, RefusesAWrongPassword) {
