@@ -17,20 +17,46 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
+import mqtt_client  # noqa: E402
 from cluster import BIN, SOURCE, Cluster, SingleProcess  # noqa: E402
 
 IDLE_SECONDS = 20
-# The number of messages, and the other settings of peer_load.
+
+
+def amqp_load(cluster, messages, *settings):
+    """Publishes with confirms and consumes. `settings` are those of peer_load."""
+    port = cluster.address(listener="amqp").split(":")[1]
+    subprocess.run([BIN / "peer_load", "classic", port, "both", f"messages={messages}", "seconds=600", *settings],
+                   check=True, stdout=subprocess.DEVNULL)
+
+
+def mqtt_load(cluster, messages, batch):
+    """Publishes with QoS 1 to one subscriber. Sends `batch` publishes, or their acknowledgements, in one write."""
+    address, version, ids = cluster.address(listener="mqtt"), mqtt_client.V5, range(1, batch + 1)
+    publishes = b"".join(mqtt_client.publish_packet(version, "load", bytes(1024), 1, packet_id=one) for one in ids)
+    with mqtt_client.Client(address) as publisher, mqtt_client.Client(address) as subscriber:
+        subscriber.subscribe("load", qos=1)
+        for _ in range(messages // batch):
+            publisher.send(publishes)
+            for _ in ids:
+                publisher.receive(mqtt_client.PUBACK)
+            subscriber.send(b"".join(mqtt_client.ack_packet(version, mqtt_client.PUBACK, message.packet_id)
+                                     for message in subscriber.messages(batch, ack=False)))
+
+
+# The load, its number of messages, and its other arguments.
 WORKLOADS = {
-    "one message at a time": (3000, ["window=1"]),
-    "batches to one queue": (100_000, []),
-    "batches to 1,000 queues": (20_000, ["queues=1000"]),
+    "one message at a time": (amqp_load, 3000, "window=1"),
+    "batches to one queue": (amqp_load, 100_000),
+    "batches to 1,000 queues": (amqp_load, 20_000, "queues=1000"),
+    "MQTT, one message at a time": (mqtt_load, 3000, 1),
+    "MQTT, batches to one queue": (mqtt_load, 20_000, 100),
 }
 
 
 class CountedCluster(Cluster):
     def __init__(self, directory, programs):
-        super().__init__(directory, nodes=1, production_defaults=True, settings={"shards": 8})
+        super().__init__(directory, nodes=1, production_defaults=True, mqtt=True, settings={"shards": 8})
         self.programs = programs
 
     def command(self, name):
@@ -58,10 +84,8 @@ class CountedCluster(Cluster):
         total, seconds = self.count(lambda: time.sleep(IDLE_SECONDS))
         return total / seconds
 
-    def per_message(self, idle, messages, settings):
-        port = self.address(listener="amqp").split(":")[1]
-        command = [BIN / "peer_load", "classic", port, "both", f"messages={messages}", "seconds=600", *settings]
-        total, seconds = self.count(lambda: subprocess.run(command, check=True, stdout=subprocess.DEVNULL))
+    def per_message(self, idle, load, messages, *arguments):
+        total, seconds = self.count(lambda: load(self, messages, *arguments))
         return (total - idle * seconds) / messages
 
 
@@ -78,7 +102,7 @@ def measure(programs, kind, options):
         cluster.control("--instr=on")
         idle = cluster.per_idle_second()
         counts = {name: [cluster.per_message(idle, *workload) for _ in range(options.rounds)]
-                  for name, workload in WORKLOADS.items() if options.only in name}
+                  for name, workload in WORKLOADS.items() if re.search(options.only, name)}
         return {"idle, per second": [idle]} | counts
 
 
@@ -87,7 +111,7 @@ def main():
     parser.add_argument("baseline", type=Path, help="the directory with the other build's programs")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--queues", type=int, default=10_000, help="the number of idle queues; default: 10,000")
-    parser.add_argument("--only", default="", metavar="TEXT", help="run the workloads whose names contain this")
+    parser.add_argument("--only", default="", metavar="REGEX", help="run the workloads whose names match")
     parser.add_argument("--server", action="store_true", help="run this build as one segue-server")
     options = parser.parse_args()
     with ThreadPoolExecutor() as pool:
