@@ -23,7 +23,7 @@ constexpr Audit audit_if(bool condition, Audit audit) {
 }
 
 constexpr Resend resend_if(bool condition) {
-  return condition ? Resend::kSafe : Resend::kNever;
+  return condition ? Resend::kSafe : Resend::kUnsafe;
 }
 
 // A node refuses a second start, and a second cancellation could abort a later backup.
@@ -58,27 +58,27 @@ std::optional<RequestProperties> properties_of(const v1::Request& request) {
                  kQueue};
     }
     case Request::kQueueDelete:
-      return Row{kNever, audited_change("deleted queue"), kQueue};
+      return Row{kUnsafe, audited_change("deleted queue"), kQueue};
     case Request::kQueuePurge:
-      return Row{kNever, audited_change("purged queue"), kQueue};
+      return Row{kUnsafe, audited_change("purged queue"), kQueue};
     case Request::kChangePosition:
-      return Row{kNever, audited_change("changed a position in stream"), kQueue};
+      return Row{kUnsafe, audited_change("changed a position in stream"), kQueue};
     case Request::kCancelDelayed:
-      return Row{kNever, kNotAudited, kQueue};
+      return Row{kUnsafe, kNotAudited, kQueue};
     case Request::kQueueStatus:
     case Request::kListSegments:
       return Row{kSafe, kNotAudited, kQueue};
 
     // ---- Messages. A consumer ends with its session, so its requests mean nothing in the next.
     case Request::kConsume:
-      return Row{kNever, audit_if(!is_reply_queue(request.consume().queue()), kAuditedRead),
+      return Row{kUnsafe, audit_if(!is_reply_queue(request.consume().queue()), kAuditedRead),
                  kQueue};
     case Request::kCancel:
     case Request::kQos:
-      return Row{kNever, kNotAudited, kVhost};
+      return Row{kUnsafe, kNotAudited, kVhost};
     case Request::kGet:
     case Request::kRemoveMessage:
-      return Row{kNever, kAuditedRead, kQueue};
+      return Row{kUnsafe, kAuditedRead, kQueue};
     case Request::kBrowse:
       return Row{kSafe, kAuditedRead, kQueue};
     case Request::kTrace:  // a trace that was started twice ends by itself
@@ -90,17 +90,17 @@ std::optional<RequestProperties> properties_of(const v1::Request& request) {
     case Request::kUnbind:  // a binding is identified by its content, and holds no data
       return Row{kSafe, kNotAudited, kVhost};
     case Request::kExchangeDelete:
-      return Row{kNever, audited_change("deleted exchange"), kVhost};
+      return Row{kUnsafe, audited_change("deleted exchange"), kVhost};
     case Request::kSetPolicy:
       return Row{kSafe, audited_change("set policy"), kVhost};
     case Request::kDeletePolicy:
-      return Row{kNever, audited_change("deleted policy"), kVhost};
+      return Row{kUnsafe, audited_change("deleted policy"), kVhost};
 
     // ---- Virtual hosts, users and sessions
     case Request::kVhostDeclare:
       return Row{kSafe, audited_change("declared virtual host"), kCluster};
     case Request::kVhostDelete:
-      return Row{kNever, audited_change("deleted virtual host"), kCluster};
+      return Row{kUnsafe, audited_change("deleted virtual host"), kCluster};
     case Request::kSetUser: {
       // The expected hash would no longer match after the first attempt.
       const v1::UserChange& user = request.set_user();
@@ -109,13 +109,13 @@ std::optional<RequestProperties> properties_of(const v1::Request& request) {
       return Row{resend_if(only_sets), audited_change("set user"), kCluster};
     }
     case Request::kDeleteUser:
-      return Row{kNever, audited_change("deleted user"), kCluster};
+      return Row{kUnsafe, audited_change("deleted user"), kCluster};
     case Request::kSetPermission:
       return Row{kSafe, audited_change("set the permissions of"), kPermission};
     case Request::kDeletePermission:
-      return Row{kNever, audited_change("deleted the permissions of"), kPermission};
+      return Row{kUnsafe, audited_change("deleted the permissions of"), kPermission};
     case Request::kCloseSession:
-      return Row{kNever, audited_change("closed connection"), kCluster};
+      return Row{kUnsafe, audited_change("closed connection"), kCluster};
 
     // ---- The cluster
     case Request::kChangeCluster:
@@ -182,7 +182,7 @@ std::optional<Resend> resend_of(const v1::QueueRequest& request) {
     case Request::kCancelDelayed:
     case Request::kRemoveMessage:
     case Request::kChangePosition:
-      return Resend::kNever;
+      return Resend::kUnsafe;
     case Request::kStatus:
     case Request::kCheckDelete:
     case Request::kListSegments:

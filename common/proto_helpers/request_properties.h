@@ -9,7 +9,7 @@
 namespace segue {
 
 /// Whether a request may be sent again after its reply was lost, although it may have taken effect.
-enum class Resend { kSafe, kNever };
+enum class Resend { kSafe, kUnsafe };
 
 /// What the audit log records of a request. It records the refusal of any request.
 struct Audit {

@@ -12,7 +12,7 @@ namespace {
 QueueKind::Retention requested_retention(const v1::QueueDefinition& queue) {
   using Retention = QueueKind::Retention;
   if (is_stream(queue)) return Retention::kStream;
-  return is_set(queue, kLastValue) ? Retention::kLastValue : Retention::kUnsettled;
+  return is_set(queue, kLastValue) ? Retention::kNewestPerKey : Retention::kUnsettled;
 }
 
 /// Returns the first order that the arguments ask for, so an earlier line wins a clash.
@@ -21,7 +21,7 @@ QueueKind::Order winning_order(const v1::QueueDefinition& queue, QueueKind::Rete
   if (number_of(queue, kMaxPriority)) return Order::kPriorities;
   if (retention != QueueKind::Retention::kUnsettled) return Order::kFifo;
   const bool groups = is_set(queue, kMessageGroups);
-  if (is_set(queue, kFair)) return groups ? Order::kFairGroups : Order::kFair;
+  if (is_set(queue, kFair)) return groups ? Order::kFairGroups : Order::kFairKeys;
   if (groups) return Order::kGroups;
   return is_quorum(queue) ? Order::kQuorumPriorities : Order::kFifo;
 }

@@ -16,14 +16,14 @@ struct QueueKind {
     kFifo,
     kPriorities,        // the highest priority first
     kQuorumPriorities,  // a normal and a high priority share the deliveries
-    kFair,              // the keys take turns
+    kFairKeys,          // the keys take turns
     kGroups,            // one consumer at a time gets the messages of a key
-    kFairGroups,        // both kFair and kGroups
+    kFairGroups,        // both kFairKeys and kGroups
   };
   enum class Retention : std::uint8_t {
-    kUnsettled,  // each message, until a consumer settles it
-    kLastValue,  // only the newest unsettled message of each key
-    kStream,     // each message, even after it was read
+    kUnsettled,     // each message, until a consumer settles it
+    kNewestPerKey,  // only the newest unsettled message of each key
+    kStream,        // each message, even after it was read
   };
 
   Order order = Order::kFifo;
@@ -31,9 +31,9 @@ struct QueueKind {
   std::uint8_t max_priority = 0;  // 1 for kQuorumPriorities, and 0 for an order without priorities
 
   bool has_quorum_priorities() const { return order == Order::kQuorumPriorities; }
-  bool is_fair() const { return order == Order::kFair || order == Order::kFairGroups; }
+  bool is_fair() const { return order == Order::kFairKeys || order == Order::kFairGroups; }
   bool has_groups() const { return order == Order::kGroups || order == Order::kFairGroups; }
-  bool is_last_value() const { return retention == Retention::kLastValue; }
+  bool is_last_value() const { return retention == Retention::kNewestPerKey; }
   bool is_stream() const { return retention == Retention::kStream; }
   bool operator==(const QueueKind&) const = default;
 };

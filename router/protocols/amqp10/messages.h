@@ -7,7 +7,6 @@
 // stored in its encoding, together with the footer, and has the type "amqp-1.0".
 
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>

@@ -1,7 +1,5 @@
 #include "router/protocols/mqtt/handshake.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
 
 #include "common/rules/catalog_checks.h"

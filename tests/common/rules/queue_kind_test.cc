@@ -23,7 +23,7 @@ TEST(QueueKind, FollowsFromTheArguments) {
   };
   const QueueKind priorities{Order::kPriorities, Retention::kUnsettled, 4};
   const QueueKind groups{Order::kGroups};
-  const QueueKind last_value{Order::kFifo, Retention::kLastValue};
+  const QueueKind last_value{Order::kFifo, Retention::kNewestPerKey};
   const Set reordering{&kMessageGroups, &kFair};
   const Set splitting{&kMaxPriority, &kMessageGroups, &kFair, &kPartitions};
   const Row rows[] = {
@@ -31,7 +31,7 @@ TEST(QueueKind, FollowsFromTheArguments) {
       {"quorum", {}, {Order::kQuorumPriorities, Retention::kUnsettled, 1}},
       {"stream", {}, {Order::kFifo, Retention::kStream}},
       {"quorum", {&kMaxPriority}, priorities, reordering},
-      {"quorum", {&kFair, &kRetryDelay, &kPartitions}, {Order::kFair}},
+      {"quorum", {&kFair, &kRetryDelay, &kPartitions}, {Order::kFairKeys}},
       {"quorum", {&kMessageGroups}, groups, {&kRetryDelay}},
       {"classic", {&kMessageGroups, &kFair}, {Order::kFairGroups}, {&kRetryDelay}},
       {"quorum", {&kLastValue}, last_value, splitting},
