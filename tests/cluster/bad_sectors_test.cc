@@ -1,10 +1,10 @@
 // Runs a real node with read errors and partial I/O injected by tests/fakes/failing_reads.cc.
 
 #include <algorithm>
-#include <cstdlib>
 #include <random>
 
 #include "tests/cluster/damaged_data.h"
+#include "tests/fakes/preload.h"
 
 namespace segue::client {
 namespace {
@@ -15,10 +15,7 @@ class BadSectors : public DamagedData {
  protected:
   /// Returns an environment that preloads the fault injector and includes the variable `more`.
   std::vector<std::string> environment(const std::string& more) const {
-    const char* options = std::getenv("ASAN_OPTIONS");
-    const std::string before = options == nullptr ? "" : std::string(options) + ":";
-    return {std::string("LD_PRELOAD=") + SEGUE_FAILING_READS, more,
-            "ASAN_OPTIONS=" + before + "verify_asan_link_order=0"};
+    return preload(SEGUE_FAILING_READS, more);
   }
   std::vector<std::string> mark_unreadable(const fs::path& path, std::size_t block) {
     std::ofstream(control_file_) << block << " " << path.filename().string() << "\n";

@@ -3,12 +3,12 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <filesystem>
 #include <future>
 #include <string>
 #include <vector>
 
+#include "tests/fakes/preload.h"
 #include "tests/fakes/test_cluster.h"
 
 namespace segue::client {
@@ -39,11 +39,7 @@ class FailingSync : public testing::TestWithParam<SyncTarget> {
             .log_level = "error"};
   }
   void SetUp() override {
-    const char* options = std::getenv("ASAN_OPTIONS");
-    const std::string more = options == nullptr ? "" : std::string(options) + ":";
-    cluster_.start("n1", {std::string("LD_PRELOAD=") + SEGUE_FAILING_SYNC,
-                          "SEGUE_TEST_SYNC_FAILS=" + control_file_,
-                          "ASAN_OPTIONS=" + more + "verify_asan_link_order=0"});
+    cluster_.start("n1", preload(SEGUE_FAILING_SYNC, "SEGUE_TEST_SYNC_FAILS=" + control_file_));
     cluster_.start("r1");
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   }

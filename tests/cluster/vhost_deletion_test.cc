@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <csignal>
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <vector>
@@ -10,6 +12,7 @@
 #include "client/operator_calls.h"
 #include "tests/fakes/admin_requests.h"
 #include "tests/fakes/eventually.h"
+#include "tests/fakes/preload.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
 
@@ -22,8 +25,13 @@ class VhostDeletion : public testing::Test {
   static constexpr std::chrono::seconds kLong{120};
 
   void SetUp() override {
-    cluster_.start_all();
+    start_leader();
+    cluster_.start("n2");
+    cluster_.start("r1");
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  }
+  void start_leader() {
+    cluster_.start("n1", preload(SEGUE_FAILING_SYNC, "SEGUE_TEST_WRITE_KILLS=" + control_file_));
   }
   client::Connection open(const std::string& vhost) const {
     client::ConnectionOptions options = cluster_.connection_options("in " + vhost);
@@ -58,27 +66,22 @@ class VhostDeletion : public testing::Test {
     }
     return std::nullopt;
   }
-  /// Kills the leader while it deletes "shop". Also stops the router and the requesting client,
-  /// which would otherwise retry. Returns false if the deletion finished first.
-  bool kill_during_deletion(client::Connection& admin) {
+  /// Kills the leader as soon as its WAL holds the beginning of the deletion of "shop". Also stops
+  /// the router, which would otherwise retry.
+  void kill_during_deletion() {
     client::Connection requester = cluster_.connect("asker");
+    TempDir staging;
+    std::filesystem::rename(staging.write("text", "shop"), control_file_);
     v1::Request request;
     request.mutable_vhost_delete()->set_name("shop");
-    auto deletion = call_async(requester.admin(), request);
-    std::optional<v1::VhostDescription> shop;
-    const auto deletion_started = [&] {
-      bool answered = false;
-      shop = find(admin, "shop", &answered);
-      return answered && (!shop || shop->definition().closing());
-    };
-    EXPECT_TRUE(eventually(deletion_started, kLong)) << cluster_.logs();
-    if (!shop || !shop->definition().closing()) return false;
-    cluster_.kill("n1");
+    const auto deletion = call_async(requester.admin(), request);
+    EXPECT_EQ(cluster_.process("n1").wait(kLong), 128 + SIGKILL) << cluster_.logs();
     cluster_.kill("r1");
-    return deletion.wait_for(std::chrono::seconds(0)) != std::future_status::ready;
+    std::filesystem::remove(control_file_);
   }
 
   TestCluster cluster_{{.routers = 1, .nodes = 2, .shards = 8, .log_level = "info"}};
+  const std::string control_file_ = cluster_.directory() + "/write-kills";
 };
 
 TEST_F(VhostDeletion, ResumesAfterTheLeaderIsKilled) {
@@ -95,17 +98,16 @@ TEST_F(VhostDeletion, ResumesAfterTheLeaderIsKilled) {
       declare(shop, kQueues);
       publish(shop, 50);
     }
-    interrupted = kill_during_deletion(admin);
-    if (cluster_.process("n1").running()) continue;
-    cluster_.start("n1");
+    kill_during_deletion();
+    start_leader();
     cluster_.start("r1");
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     bool answered = false;
     ASSERT_TRUE(eventually([&] { return !find(admin, "shop", &answered) && answered; }, kLong))
         << cluster_.logs();
-    interrupted =
-        interrupted && cluster_.process("n1").stderr_text().find(
-                           "event=vhost_deletion_resumed vhost=shop") != std::string::npos;
+    // If the WAL's thread was busy, its first write may have held the entire deletion.
+    interrupted = cluster_.process("n1").stderr_text().find(
+                      "event=vhost_deletion_resumed vhost=shop") != std::string::npos;
   }
   EXPECT_TRUE(interrupted) << "the deletion always finished before the kill";
   // A new virtual host with the same name is empty, and the unrelated one is intact.

@@ -10,6 +10,7 @@
 #include <mutex>
 
 #include "tests/fakes/eventually.h"
+#include "tests/fakes/preload.h"
 #include "tests/semantics/semantics_fixture.h"
 
 namespace segue::client {
@@ -133,13 +134,8 @@ TEST_F(Pressure, Line35MemoryLimitBlocksOneNodeUntilMessagesAreConsumed) {
   const Placement full = placements.at(other_node());
   const Placement free = placements.at(cluster().node_ids()[0]);
   const std::string stuck = cluster().directory() + "/sync-waits";
-  const char* asan = std::getenv("ASAN_OPTIONS");
   cluster().kill(other_node());
-  cluster().start(
-      other_node(),
-      {std::string("LD_PRELOAD=") + SEGUE_FAILING_SYNC, "SEGUE_TEST_SYNC_WAITS=" + stuck,
-       "ASAN_OPTIONS=" + (asan == nullptr ? "" : std::string(asan) + ":") +
-           "verify_asan_link_order=0"});
+  cluster().start(other_node(), preload(SEGUE_FAILING_SYNC, "SEGUE_TEST_SYNC_WAITS=" + stuck));
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   const int lock = ::open(stuck.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
   ASSERT_GE(lock, 0);
