@@ -23,8 +23,9 @@ struct WebSocketSettings {
 struct ListenerType {
   std::string_view name;      // the configuration key without "_listen"
   std::string_view protocol;  // the name of Router::add_protocol(), or "http" for the API
-  std::string_view second_protocol = {};  // one that a client's first bytes can select instead
-  std::string_view reported_name;         // in the cluster's status, as in RabbitMQ
+  /// A protocol that the client's first bytes can select instead of `protocol`.
+  std::string_view second_protocol = {};
+  std::string_view reported_name;  // in the cluster's status, as in RabbitMQ
   /// Further names that the API's health check accepts, in lower case and without punctuation.
   std::array<std::string_view, 2> aliases = {};
   std::uint16_t port;  // the usual one

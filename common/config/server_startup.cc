@@ -21,7 +21,7 @@ Result<ClusterConfig> default_config(const std::string& data_dir) {
   SEGUE_ASSIGN_OR_RETURN(yaml, default_broker_yaml());
   SEGUE_ASSIGN_OR_RETURN(
       config, parse_cluster_config(yaml, "the default configuration", process_environment()));
-  // The package's directories do not exist here.
+  // Without the package, its directories may be missing or read-only, so use a local one.
   config.storage.data_dir = data_dir.empty() ? "segue-server-data" : data_dir;
   config.storage.backup_directory.clear();
   // Otherwise the node's own directory, which other commands expect, would start an empty broker.

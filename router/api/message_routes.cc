@@ -139,8 +139,8 @@ struct Browsed {
 };
 
 /// Visits one page of the messages after the position `after`, and advances that. `visit` returns
-/// false to stop before a message. Returns true if more messages may follow.
-Result<bool> browse_page(Call& call, std::uint64_t& after,
+/// false to stop before a message. Returns kRetryLater if more messages may follow.
+Result<Step> browse_page(Call& call, std::uint64_t& after,
                          const std::function<Result<bool>(const Browsed&)>& visit) {
   v1::Request request;
   request.mutable_browse()->set_queue(call["queue"]);
@@ -159,12 +159,12 @@ Result<bool> browse_page(Call& call, std::uint64_t& after,
       rest.remove_prefix(body.size());
       SEGUE_ASSIGN_OR_RETURN(taken, visit({page.lane(), page.generation(), position,
                                            batch.headers().at(static_cast<int>(header)), body}));
-      if (!taken) return true;
+      if (!taken) return Step::kRetryLater;
       after = position;
     }
   }
   after = page.through();
-  return page.more();
+  return page.more() ? Step::kRetryLater : Step::kDone;
 }
 
 /// Returns true if the text occurs in the message's body, routing key, ids or headers.
@@ -210,8 +210,8 @@ Reply browse_messages(Call& call) {
   std::uint64_t after = start;
   bool more = true;
   while (more && left > 0 && !rows.full() && std::chrono::steady_clock::now() < deadline) {
-    SEGUE_ASSIGN_OR_RETURN(continues, browse_page(call, after, add));
-    more = continues;
+    SEGUE_ASSIGN_OR_RETURN(step, browse_page(call, after, add));
+    more = step == Step::kRetryLater;
   }
   rows.json.end_array().field("next", std::to_string(after)).field("more", more);
   return ok(rows.json.end_object());

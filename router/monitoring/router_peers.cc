@@ -1,5 +1,6 @@
 #include "router/monitoring/router_peers.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/catalog/user_tags.h"
@@ -106,6 +107,8 @@ void RouterPeers::on_relay(Node& node, v1::Relay& message) {
 }
 
 void RouterPeers::on_tick() {
+  if (std::ranges::none_of(nodes_.all(), [](const auto& node) { return node.second->up; }))
+    cut_off_at_ = time_.now;
   while (!running_.empty() && running_.begin()->second.deadline <= time_.now)
     finish(running_.extract(running_.begin()).mapped());
   start_waiting();

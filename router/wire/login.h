@@ -7,7 +7,7 @@
 
 namespace segue::router {
 
-/// What a client states in its handshake. See SessionConnection::log_in().
+/// The credentials and settings from a client's handshake. See SessionConnection::log_in().
 struct Login {
   Credentials credentials = {};
   /// If empty, the login only checks the credentials.

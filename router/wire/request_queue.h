@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <list>
+#include <optional>
 
 #include "router/wire/session_link.h"
 #include "router/wire/wire_protocol.h"
@@ -12,12 +13,14 @@ namespace segue::router {
 class WireContext;
 
 /// Sends a connection's requests as the limit on requests in flight allows. Repeats a request while
-/// its node is unavailable, because clients cannot be told of a temporary failure. That ends after
-/// timeouts.shard_unavailable_timeout, or when the connection fails. Not thread-safe.
+/// its node is unavailable, because these protocols cannot report a temporary failure. That ends
+/// after timeouts.shard_unavailable_timeout, or when the connection fails. Not thread-safe.
 class RequestQueue {
  public:
   using OnReply = SessionLink::OnReply;
-  using MayRepeat = std::function<bool()>;
+  enum class Attempt { kFirst, kRepeated };
+  /// Returns false to withdraw a request instead of making the attempt.
+  using MaySend = std::function<bool(Attempt)>;
 
   /// The references must outlive this object.
   RequestQueue(const WireServices& services, WireContext& context)
@@ -27,17 +30,17 @@ class RequestQueue {
   /// request gets its consumer number here, and ConsumeOk returns it. `on_reply` runs within poll()
   /// or SessionLink::on_reply(), and never after the session has been dropped.
   ///
-  /// `may_repeat`, if set, is asked before each repetition. If it returns false, `on_reply`
-  /// receives the temporary error.
-  void send(v1::Request request, OnReply on_reply, MayRepeat may_repeat = {});
+  /// `may_send`, if set, is asked after each temporary error, and before an attempt that has had to
+  /// wait. For a withdrawn request, `on_reply` receives a temporary error.
+  void send(v1::Request request, OnReply on_reply, MaySend may_send = {});
   /// Sends a request that is not repeated.
   void send_once(v1::Request request, OnReply on_reply) {
-    send(std::move(request), std::move(on_reply), [] { return false; });
+    send(std::move(request), std::move(on_reply),
+         [](Attempt attempt) { return attempt == Attempt::kFirst; });
   }
   /// Sends the requests that have waited.
   void poll() {
-    if (!failed_.empty()) retry_failed();
-    if (!waiting_.empty()) send_waiting();
+    if (!failed_.empty() || !waiting_.empty()) send_waiting();
   }
   /// Returns when poll() must run to repeat a request.
   TimePoint next_timer() const {
@@ -58,17 +61,18 @@ class RequestQueue {
   struct Entry {
     v1::Request request;
     OnReply on_reply;
-    MayRepeat may_repeat;
+    MaySend may_send;
     std::uint64_t bytes;
-    v1::Reply failure = {};                   // the latest
+    std::optional<v1::Reply> failure = {};    // the latest
     TimePoint give_up_at = TimePoint::max();  // set by the first failure
     TimePoint retry_at = {};
   };
   using Entries = std::list<Entry>;
 
-  bool may_repeat(const Entry& entry) const;
-  void retry_failed();
+  bool can_send() const;
+  bool may_send(const Entry& entry) const;
   void send_waiting();
+  void send_first();
   void on_reply(Entries::iterator entry, v1::Reply& reply, const SharedBytes& body);
   /// Removes the entry from `entries`, and passes the reply to its callback.
   void finish(Entries& entries, Entries::iterator entry, v1::Reply& reply, const SharedBytes& body);

@@ -89,7 +89,7 @@ Status SessionConnection::log_in(Login login) {
   }
   SEGUE_RETURN_IF_ERROR(router_.core.check_accepting());
 
-  // The session of a first login vouches for the second one.
+  // If a first login has checked the password, the second one skips that check.
   const Session* const first = shared_.link.session();
   credentials.verified = first != nullptr && !first->user().empty();
   shared_.link.drop({});

@@ -84,6 +84,8 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
 
   /// Begins to close at the client's request. No further input is read.
   void close_gracefully();
+  /// Begins to close without a last frame, and without an error in the log.
+  void disconnect() { enter(State::kDraining); }
   bool closed_by_client() const { return closed_by_client_; }
   bool is_closing() const { return state_ != State::kRunning; }
   /// Returns true if the current step of closing must wait no longer for the client or a node.

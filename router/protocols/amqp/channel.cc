@@ -175,7 +175,7 @@ void Channel::fail(const Status& error, MethodId cause) {
   if (!is_channel_error(error.code())) return context_.fail(error, cause);
   if (state_ == State::kOpen && !failure_) {
     failure_ = Failure{error, cause};
-    open_->stop_repeating();
+    open_->withdraw_request();
   }
   context_.runnable.insert(number_);
 }

@@ -91,8 +91,7 @@ Step Connection::read_protocol_header() {
     stage_ = Stage::kAwaitingStartOk;
   } else {
     context_.output.protocol_header();
-    closes_silently_ = true;
-    context_.fail(Status(Code::kFrameError, "the client did not send an AMQP protocol header"));
+    disconnect();
   }
   return Step::kDone;
 }
@@ -236,7 +235,7 @@ void Connection::on_blocked(const v1::RouterFrame& frame) {
 void Connection::advance() {
   if (!authenticated_) {
     // The client cannot have done anything yet, so its password need not be checked any more.
-    if (context_.socket.disconnected()) return abort();
+    if (context_.socket.disconnected() && !context_.link.has_events()) return abort();
     if (context_.services.time.now >= tune_due_at_ && !is_closing()) send_tune();
   }
   channels_.run();

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "router/base/errors.h"
 #include "router/protocols/amqp/errors.h"
 #include "router/rabbitmq/wording.h"
 
@@ -18,9 +17,8 @@ v1::Outcome rejection_of(const Method& method) {
 
 }  // namespace
 
-bool OpenChannel::may_repeat(MethodId method) const {
-  // A client that has disconnected would never read the message, so it stays in the queue.
-  return !has_failed_ && !(method == MethodId::kBasicGet && context_.output.muted());
+bool OpenChannel::can_receive() const {
+  return !context_.output.muted() && !context_.socket.replies_backed_up();
 }
 
 template <typename MakeRequest, typename Finish>
@@ -28,9 +26,9 @@ Result<Step> OpenChannel::call(const Method& method, const MakeRequest& make_req
                                const Finish& finish) {
   if (const std::optional<Answer> answer = std::exchange(reply_, std::nullopt)) {
     if (!answer->reply.has_error()) return finish(*answer);
-    const Status error = rabbitmq::translate_error(answer->reply.error(), context_.vhost);
-    if (!is_temporary(error.code()) || may_repeat(method.id())) return error;
-    // The request was abandoned, which must not close the connection. The next run skips it.
+    if (!std::exchange(is_withdrawn_, false))
+      return rabbitmq::translate_error(answer->reply.error(), context_.vhost);
+    // A withdrawal must not close the connection. The next run skips the method, or makes it wait.
     context_.runnable.insert(number_);
     return Step::kRetryLater;
   }
@@ -45,8 +43,11 @@ Result<Step> OpenChannel::call(const Method& method, const MakeRequest& make_req
     reply_ = Answer{std::move(reply), body};
     context_.runnable.insert(number_);
   };
-  context_.requests.send(std::move(request), on_reply,
-                         [this, id = method.id()] { return may_repeat(id); });
+  const auto may_send = [this, is_get = method.id() == MethodId::kBasicGet](RequestQueue::Attempt) {
+    is_withdrawn_ = has_failed_ || context_.failure || (is_get && !can_receive());
+    return !is_withdrawn_;
+  };
+  context_.requests.send(std::move(request), on_reply, may_send);
   return Step::kRetryLater;
 }
 
@@ -176,7 +177,7 @@ Step OpenChannel::cancel(const Method& method) {
 
 Result<Step> OpenChannel::get(const Method& method) {
   SEGUE_ASSIGN_OR_RETURN(queue, topology_.queue_of(method));
-  if (!reply_ && (context_.output.muted() || context_.socket.replies_backed_up())) {
+  if (!reply_ && !can_receive()) {
     // A closing client would never read the message, so it stays in the queue.
     if (!context_.delivering) return Step::kDone;
     context_.awaiting_output.insert(number_);

@@ -37,8 +37,8 @@ class OpenChannel {
   /// Returns true while the current method has a request whose reply it has not handled. The
   /// channel must not start to close then.
   bool is_mid_request() const { return awaits_reply_ || reply_.has_value(); }
-  /// Stops repeating the current request, because the channel has failed.
-  void stop_repeating() { has_failed_ = true; }
+  /// Withdraws the current request unless it is under way, because the channel has failed.
+  void withdraw_request() { has_failed_ = true; }
   /// Cancels the consumers and requeues their deliveries. Returns kDone once nothing refers to this
   /// object any more. Otherwise it must be called again, as execute() is.
   Step tear_down();
@@ -60,8 +60,8 @@ class OpenChannel {
   /// result of `finish`.
   template <typename MakeRequest, typename Finish>
   Result<Step> call(const Method& method, const MakeRequest& make_request, const Finish& finish);
-  /// Returns true if a request for `method` is still worth repeating.
-  bool may_repeat(MethodId method) const;
+  /// Returns true if a message for basic.get would reach the client, and within bounded memory.
+  bool can_receive() const;
   Step answer(const Method& method, MethodId id, std::initializer_list<Argument> arguments = {});
 
   Result<Step> change_topology(const Method& method);
@@ -90,6 +90,7 @@ class OpenChannel {
   bool awaits_reply_ = false;
   std::optional<Answer> reply_;
   bool has_failed_ = false;
+  bool is_withdrawn_ = false;
 };
 
 }  // namespace segue::router::amqp

@@ -4,6 +4,7 @@
 
 #include "common/names/mqtt_names.h"
 #include "router/base/errors.h"
+#include "router/monitoring/router_peers.h"
 
 namespace segue::router::mqtt {
 
@@ -27,9 +28,14 @@ void Context::request(v1::Request message, OnReply on_reply) {
     --pending_requests;
     if (!failure) next(reply, body);
   };
-  // A client repeats a refused CONNECT by itself. Once it has left, a repetition would delay its
-  // will, and could change the session of its next connection.
-  requests.send(std::move(message), std::move(finish), [this] { return accepted && delivering; });
+  // A repetition could change the session of the client's next connection. So it requires that the
+  // client is still here, and that this router would have heard of such a connection. A client
+  // repeats a refused CONNECT by itself.
+  const auto may_send = [this, since = services.time.now](RequestQueue::Attempt attempt) {
+    return attempt == RequestQueue::Attempt::kFirst ||
+           (accepted && delivering && !services.peers.was_cut_off_since(since));
+  };
+  requests.send(std::move(message), std::move(finish), may_send);
 }
 
 }  // namespace segue::router::mqtt

@@ -12,6 +12,7 @@ import uuid
 import pytest
 from pika import spec
 
+import mqtt_client
 from amqp_client import Connection
 from cluster import eventually
 from cluster_helpers import outcome
@@ -117,6 +118,24 @@ def test_a_cut_off_router_holds_publishes_until_it_is_back(make_cluster, relayed
     assert await_confirms(publisher, 2) == 2
     assert [good.get(on_leader).body for _ in range(2)] == [b"1", b"2"]
     eventually(lambda: request(cluster, "r2", "/readyz")[0] == 200)
+
+
+def test_a_cut_off_router_does_not_repeat_the_request_of_an_abandoned_mqtt_connection(make_cluster):
+    """The router misses the claim of the device's next connection, whose subscription a repetition would remove."""
+    cluster = make_cluster(start=False, nodes=1, routers=2, mqtt=True,
+                           settings={"timeouts": {"shard_unavailable_timeout": "10m"}})
+    relay, = start_behind_relays(cluster, {"r2": ["n1"]})
+    session = {"client_id": "device", "clean_start": False, "session_expiry": 3600}
+    abandoned = mqtt_client.Client(cluster.address("r2", "mqtt"), **session)
+    assert abandoned.subscribe("commands", qos=1) == [1]
+    relay.passing.clear()
+    abandoned.send(mqtt_client.unsubscribe_packet(abandoned.version, 9, ["commands"]))
+    eventually(lambda: request(cluster, "r2", "/readyz") == (503, "no node is reachable\n"))
+    with mqtt_client.Client(cluster.address("r1", "mqtt"), **session) as device:
+        abandoned.wait_closed()
+        assert device.subscribe("commands", qos=1) == [1]
+        assert device.publish("commands", "go", qos=1).reason == 0
+        assert device.message().payload == b"go"
 
 
 def test_a_router_without_nodes_nacks_after_the_timeout(make_cluster):

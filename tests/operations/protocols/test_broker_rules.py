@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import socket
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -13,7 +14,7 @@ import amqp_client
 import mqtt_client
 import stomp_client
 from cluster import eventually, running_cluster
-from queue_helpers import status
+from queue_helpers import publish, status
 
 # Each class is one connection, with these methods:
 #   publish(topic, body, user_id)  returns True once the message is confirmed, or False if it is refused
@@ -144,6 +145,15 @@ def bound_queue(cluster, arguments=None):
     return name
 
 
+def queue_by_node(cluster):
+    """Returns a bound_queue() for each of two nodes."""
+    queues = {}
+    while len(queues) < 2:
+        name = bound_queue(cluster)
+        queues[status(cluster, name)["node"]] = name
+    return queues
+
+
 def ready(cluster, queue):
     return status(cluster, queue).get("messages_ready")
 
@@ -213,10 +223,7 @@ def test_a_subscription_survives_a_catalog_failover(make_cluster, open_client):
 def test_a_request_is_not_repeated_for_a_client_that_has_left(make_cluster, open_client):
     """A repeated basic.get would lose its message, and a repeated SUBSCRIBE would hold up the will."""
     cluster = make_cluster(mqtt=True, settings={"timeouts": {"shard_unavailable_timeout": "10m"}})
-    queues = {}
-    while len(queues) < 2:
-        name = bound_queue(cluster)
-        queues[status(cluster, name)["node"]] = name
+    queues = queue_by_node(cluster)
     reader = open_client(Amqp091, cluster)
     assert reader.publish(queues["n1"], b"stays")
     device = mqtt_client.Client(cluster.address(listener="mqtt"), will=mqtt_client.Will(queues["n2"], "gone", qos=1))
@@ -233,3 +240,37 @@ def test_a_request_is_not_repeated_for_a_client_that_has_left(make_cluster, open
 
     cluster.start("n1")
     eventually(lambda: ready(cluster, queues["n1"]) == 1)
+
+
+@pytest.mark.separate_processes
+@pytest.mark.parametrize("end", ["disconnect", "error"])
+def test_a_get_that_waits_for_its_turn_is_withdrawn_when_the_connection_ends(make_cluster, open_client, end):
+    cluster = make_cluster(settings={"limits": {"max_requests_in_flight": 1}, "timeouts": {"link_heartbeat": "1m"}})
+    queues = queue_by_node(cluster)
+    reader = open_client(Amqp091, cluster)
+    assert reader.publish(queues["n1"], b"stays")
+    cluster.pause("n2")
+    reader.plain.send(spec.Queue.Purge(queue=queues["n2"]))
+    reader.connection.channel().send(spec.Basic.Get(queue=queues["n1"], no_ack=True))
+    # The purge keeps the get from being sent, and this publish keeps the session from ending.
+    reader.connection.channel().publish(queues["n2"], b"waits")
+    reader.close() if end == "disconnect" else reader.connection.write(b"not a frame")
+    open_client(Amqp091, cluster).connection.channel()  # a round trip, after which the router has seen the end
+    cluster.resume("n2")
+    eventually(lambda: len(cluster.get("connections")) == 1)
+    assert ready(cluster, queues["n1"]) == 1
+
+
+def test_waiting_gets_take_no_messages_for_a_client_that_does_not_read(make_cluster, open_client):
+    cluster = make_cluster(nodes=1, settings={"limits": {"max_requests_in_flight": 2}})
+    queue, count = bound_queue(cluster), 60
+    publish(cluster, queue, [bytes(1 << 19)] * count)
+    connection = open_client(Amqp091, cluster).connection
+    connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
+    channels = [connection.channel() for _ in range(count)]
+    connection.write(b"".join(amqp_client.method_frame(channel.number, spec.Basic.Get(queue=queue, no_ack=True))
+                              for channel in channels))
+    eventually(lambda: ready(cluster, queue) < count - 4)
+    # Each of these round trips to the node would let at least one more get through.
+    assert min(ready(cluster, queue) for _ in range(count)) > count // 2
+    assert all(len(channel.receive().body) == 1 << 19 for channel in channels)
