@@ -55,7 +55,8 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   void remove_shard(ShardId shard) override;
   bool has_stale_queues() const override { return !pending_.empty(); }
   void catch_up(QueueId queue) override;
-  /// Like catch_up(), but returns kRetryLater once this loop iteration's budget is used.
+  /// Applies the current policies to the queue, as catch_up() does. Returns kRetryLater if this
+  /// loop iteration has no time left for matching policies. Then call it again in the next one.
   Step try_catch_up(QueueId queue);
   /// Applies the current policies to the served streams, or suspends their retention until step()
   /// does. Call before retention begins, because the node may have missed policies while down.

@@ -1,6 +1,6 @@
 #pragma once
 
-// What a client and the broker announce to each other in the handshakes of AMQP 0-9-1 and 1.0.
+// The properties and credentials that are exchanged in the handshakes of AMQP 0-9-1 and 1.0.
 
 #include <string>
 #include <string_view>
@@ -21,8 +21,10 @@ struct ClientInfo {
   bool times_each_step = false;
 };
 
-/// Returns what the broker announces about itself.
+/// Returns the properties that the broker sends in the handshake, such as its product name, its
+/// version and the cluster's name.
 Fields server_properties(const ClusterConfig& config);
+/// Fills `client` from the properties in its handshake, such as its name and its capabilities.
 void read_client_properties(const Fields& properties, ClientInfo& client);
 /// Reads the SASL response for `client.login.mechanism` (RFC 4616 for PLAIN, RFC 4422 for
 /// EXTERNAL). `certificate_name` is the common name of the client's verified certificate, or empty.

@@ -55,7 +55,7 @@ class OutputBuffer {
   /// Discards all further output.
   void mute() { muted_ = true; }
   bool muted() const { return muted_; }
-  /// Keeps BufferedSocket::flush() from passing the output to the socket, or ends that.
+  /// While `held` is true, BufferedSocket::flush() passes no output to the socket.
   void set_held(bool held) { held_ = held; }
   /// Prepares for `bytes` more of output.
   void reserve(std::size_t bytes) { buffer_.reserve(buffer_.size() + bytes); }

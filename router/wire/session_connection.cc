@@ -12,7 +12,8 @@ namespace segue::router {
 
 namespace {
 
-// Limits each step of closing that waits for the client or for the catalog leader.
+// The longest that a closing connection waits in one state: for the client to read its output or
+// answer the close, or for the catalog leader to answer a request or delete exclusive queues.
 constexpr Duration kClosingStepTimeout = std::chrono::seconds(5);
 
 }  // namespace
@@ -159,7 +160,8 @@ void SessionConnection::read_input() {
   while (step == Step::kDone && !input.unread().empty() && wants_input() && !shared_.must_yield())
     step = read_frame();
   if (is_closing()) return;
-  // A client may send its frames and disconnect without waiting for the end of its login.
+  // After a disconnect, close only when no complete frame is left to handle. That includes frames
+  // that the client sent without waiting for the answer to its login.
   const bool has_ended = client.disconnected() && (step != Step::kDone || input.unread().empty()) &&
                          (logging_in_ ? input.unread().empty() : wants_input());
   if (has_ended || shared_.failure) enter(State::kDraining);

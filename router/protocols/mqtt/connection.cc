@@ -189,7 +189,8 @@ void Connection::accept(const v1::MqttSessionRecord& record) {
 // ---- input
 
 bool Connection::holds_input() const {
-  // Before the claim, only the end of the input is of interest. See claim_client_id().
+  // Packets wait until the client id is claimed. Without any, a disconnect must still be noticed,
+  // because claim_client_id() does not act for a client that has left.
   if (stage_ == Stage::kClaimingId) return !context_.socket.input().unread().empty();
   if (stage_ != Stage::kOpen) return stage_ != Stage::kAwaitingConnect;
   return context_.pending_requests > 0 || !subscriber_.idle() || !publisher_.ready() ||

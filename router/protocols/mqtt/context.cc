@@ -28,9 +28,9 @@ void Context::request(v1::Request message, OnReply on_reply) {
     --pending_requests;
     if (!failure) next(reply, body);
   };
-  // A repetition could change the session of the client's next connection. So it requires that the
-  // client is still here, and that this router would have heard of such a connection. A client
-  // repeats a refused CONNECT by itself.
+  // A late retry could change the session of the client's next connection. So retry only while the
+  // client is connected, and only if this router cannot have missed a newer connection. Requests
+  // for a CONNECT are not retried, because a refused client reconnects by itself.
   const auto may_send = [this, since = services.time.now](RequestQueue::Attempt attempt) {
     return attempt == RequestQueue::Attempt::kFirst ||
            (accepted && delivering && !services.peers.was_cut_off_since(since));

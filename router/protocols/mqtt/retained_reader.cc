@@ -70,7 +70,7 @@ void RetainedReader::read(std::list<Scan>::iterator scan) {
     if (!scan->has_message() && !scan->more) scans_.erase(scan);
     end_wait();
   };
-  // Live messages must not wait for the repetitions, so current() schedules those.
+  // current() retries a failed read. A retry by the request queue would hold up live messages.
   context_.requests.send_once(std::move(request), on_reply);
 }
 
