@@ -105,7 +105,8 @@ TEST_F(VhostDeletion, ResumesAfterTheLeaderIsKilled) {
     bool answered = false;
     ASSERT_TRUE(eventually([&] { return !find(admin, "shop", &answered) && answered; }, kLong))
         << cluster_.logs();
-    // If the WAL's thread was busy, its first write may have held the entire deletion.
+    // A delayed WAL thread may write the entire deletion at once. The restarted leader then has
+    // nothing to resume, and the loop makes another attempt.
     interrupted = cluster_.process("n1").stderr_text().find(
                       "event=vhost_deletion_resumed vhost=shop") != std::string::npos;
   }

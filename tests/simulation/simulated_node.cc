@@ -143,7 +143,7 @@ void SimulatedNode::check_counts() {
   // Recounting after every iteration would add 60 % to the run time. A wrong count usually
   // persists, so a later recount finds it.
   constexpr std::uint64_t kIterationsPerRecount = 16;
-  // The counts of a damaged queue are only estimates.
+  // Skip a node whose files were damaged, because it can only estimate the counts of such a queue.
   if (++iterations_ % kIterationsPerRecount != 0 || !is_up() || damaged_at_) return;
   if (const Status counted = node_->memory().check_counts(); !counted)
     world_.fail(fmt::format("wrong count: {}: {}", id(), counted.message()));
