@@ -21,6 +21,8 @@ class Clock {
   /// Returns the length of a pause that now() left out within the last few seconds, or 0. See
   /// RunningClock.
   virtual Duration recent_pause() const { return {}; }
+  /// Returns the length of all pauses that now() has left out so far.
+  virtual Duration total_pause() const { return {}; }
 };
 
 /// The operating system's clocks. Thread-safe.

@@ -34,6 +34,7 @@ class RunningClock final : public Clock {
   }
   std::int64_t wall_ms() const override { return source_.wall_ms(); }
   Duration recent_pause() const override { return now_ < forget_pause_at_ ? pause_ : Duration{}; }
+  Duration total_pause() const override { return read_at_ - now_; }
 
  private:
   static constexpr Duration kPauseMemory = std::chrono::seconds(5);

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/base/clock.h"
 #include "common/base/status.h"
 #include "common/sockets/borrowed_socket.h"
 
@@ -32,6 +33,8 @@ class Socket {
   /// Returns true if the client has closed, even if no event has reported that yet. Costs a system
   /// call.
   virtual bool peer_has_closed() const { return false; }
+  /// Returns how long ago the client's latest input reached this machine. Costs a system call.
+  virtual Duration input_age() const { return {}; }
   /// Returns the addresses of the socket, which is a proxy's if there is one.
   virtual SocketEnds ends() const { return {}; }
 };

@@ -1,7 +1,10 @@
 #include "common/tcp_server/socket_set.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/epoll.h>
+#include <sys/socket.h>
 
 #include <algorithm>
 #include <list>
@@ -79,6 +82,14 @@ class SocketSet::Connection final : public Socket {
     if (socket_ == nullptr) return true;
     pollfd state{socket_->descriptor(), POLLRDHUP, 0};
     return ::poll(&state, 1, 0) > 0;
+  }
+  Duration input_age() const override {
+    tcp_info info{};
+    socklen_t size = sizeof info;
+    // After a failure, the age stays 0.
+    if (socket_ != nullptr)
+      ::getsockopt(socket_->descriptor(), IPPROTO_TCP, TCP_INFO, &info, &size);
+    return std::chrono::milliseconds(info.tcpi_last_data_recv);
   }
 
   void start(std::shared_ptr<OpenSocket> socket) {

@@ -27,6 +27,7 @@ class WebSocket final : public Socket {
   void close(bool end_output) override;
   void abort() override { inner_.abort(); }
   bool peer_has_closed() const override { return inner_.peer_has_closed(); }
+  Duration input_age() const override { return inner_.input_age(); }
   SocketEnds ends() const override;
 
  private:
