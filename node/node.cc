@@ -74,9 +74,11 @@ Node::Node(Environment environment, NodePlatform& platform)
       incarnation_(environment_.random.next_u64()),
       links_(link_options(), platform_.server(), environment_.log),
       memory_(memory_options(environment_.config, self_, incarnation_, environment_.clock), links_,
-              environment_.log, [this](QueueId queue) {
+              environment_.log,
+              [this](QueueId queue) {
                 if (catalog_ != nullptr) catalog_->request_delete(queue);
-              }) {}
+              }),
+      fences_(clock_, MemoryShares{self_.memory_limit}.fence_bytes() / FenceKeeper::kEntryBytes) {}
 
 Node::~Node() {
   if (replicator_ != nullptr) replicator_->close();
@@ -263,14 +265,14 @@ void Node::assemble() {
   history_ = std::make_unique<NodeHistory>(
       self_.id, self_.data_dir, MemoryShares{self_.memory_limit}.history_bytes(),
       environment_.files, *opened_.disk, environment_.clock, environment_.log);
-  dispatch_ = std::make_unique<PeerDispatch>(
-      PeerDispatch::Parts{memory_, *catalog_, *placement_, *replicator_, *history_, links_});
+  dispatch_ = std::make_unique<PeerDispatch>(PeerDispatch::Parts{
+      memory_, *catalog_, *placement_, *replicator_, *history_, links_, fences_});
   links_.set_handler(*dispatch_);
   links_.set_catalog(catalog_->position(), clock_.now());
   connect_dead_letters();
   reactor_ = std::make_unique<Reactor>(
       Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, *placement_, *replicator_,
-                     *history_, links_, clock_, environment_.log},
+                     *history_, links_, fences_.cluster_clock(), clock_, environment_.log},
       environment_.config.timeouts.shutdown);
 }
 

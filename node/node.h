@@ -101,6 +101,7 @@ class Node {
   const std::uint64_t incarnation_;
   LinkServer links_;
   MemoryDataCenter memory_;
+  FenceKeeper fences_;
   storage::OpenedDisk opened_;
   CatalogStart catalog_start_;
   bool recovering_ = false;

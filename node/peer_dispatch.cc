@@ -59,14 +59,8 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
     case v1::PeerFrame::kPublishes:
       return on_publishes(peer, frame.publishes(), bodies);
     case v1::PeerFrame::kConsumers:
-      for (const auto& command : frame.consumers().commands()) {
-        parts_.memory.on_consumer_command(peer, command);
-      }
-      if (frame.consumers().resumed()) {
-        const auto& pending = frame.consumers().pending_shards();
-        parts_.memory.on_consumers_resumed(
-            peer, {pending.data(), static_cast<std::size_t>(pending.size())});
-      }
+      for (const auto& command : frame.consumers().commands()) on_consumer_command(peer, command);
+      if (frame.consumers().resumed()) on_router_resumed(peer, frame.consumers());
       return {};
     case v1::PeerFrame::kSettles:
       for (const auto& settle : frame.settles().settles()) parts_.memory.on_settle(peer, settle);
@@ -122,21 +116,54 @@ Status PeerDispatch::on_publishes(PeerId peer, const v1::ShardPublishes& publish
   }
   std::size_t offset = 0;
   for (const v1::ShardPublish& publish : publishes.publishes()) {
-    parts_.memory.on_publish(peer, publish, bodies.slice(offset, publish.body_bytes()));
+    on_publish(peer, publish, bodies.slice(offset, publish.body_bytes()));
     offset += publish.body_bytes();
   }
   return {};
 }
 
+void PeerDispatch::on_publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies) {
+  if (!parts_.fences.is_outdated(publish.producer_id(), publish.producer_epoch()))
+    return parts_.memory.on_publish(peer, publish, std::move(bodies));
+  if (publish.resumes()) parts_.memory.resume_publishes(peer, publish);
+  v1::ShardConfirm confirm;
+  confirm.set_batch_id(publish.batch_id());
+  *confirm.mutable_error() = status_error(connection_outdated());
+  parts_.output.confirm(peer, std::move(confirm));
+}
+
+void PeerDispatch::on_consumer_command(PeerId peer, const v1::ConsumerCommand& command) {
+  const v1::Subscribe& terms = command.subscribe();
+  const Status current = terms.has_fence() ? parts_.fences.raise(terms.fence()) : Status();
+  if (current) return parts_.memory.on_consumer_command(peer, command);
+  v1::ConsumerEvent event;
+  event.set_consumer(command.consumer());
+  *event.mutable_cancelled() = status_error(current);
+  parts_.output.consumer_event(peer, std::move(event));
+}
+
+void PeerDispatch::on_router_resumed(PeerId peer, const v1::ConsumerCommands& commands) {
+  const auto& pending = commands.pending_shards();
+  parts_.memory.on_consumers_resumed(peer,
+                                     {pending.data(), static_cast<std::size_t>(pending.size())});
+  // A router reports its fences before it restores its consumers.
+  const CatalogPeers& peers = parts_.catalog.peers();
+  if (const auto router = peers.find(peer); router != peers.end())
+    parts_.fences.on_router_resumed(router->second.id);
+}
+
 void PeerDispatch::on_queue_request(PeerId peer, const v1::QueueRequest& request) {
   const bool is_history = request.has_record_history() || request.has_read_history();
-  if (!is_history && !request.has_report_shards() && !request.has_override_placement()) {
+  if (!is_history && !request.has_report_shards() && !request.has_override_placement() &&
+      !request.has_raise_fences()) {
     return parts_.memory.on_queue_request(peer, request);
   }
   v1::QueueReply reply;
   reply.set_request_id(request.request_id());
   if (is_history) {
     parts_.history.on_request(request, reply);
+  } else if (request.has_raise_fences()) {
+    parts_.fences.on_report(request.raise_fences(), reply);
   } else if (request.has_report_shards()) {
     *reply.mutable_shard_reports() = parts_.placement.report();
     for (v1::ReplicaReport& report : parts_.replicator.reports()) {
@@ -203,6 +230,13 @@ Status PeerDispatch::check_request(PeerId peer, const v1::CatalogOperation& oper
   };
   if (operation.has_router_gone() && std::ranges::any_of(parts_.catalog.peers(), is_gone_router)) {
     return router_is_connected(gone);
+  }
+  if (!operation.has_fence()) return {};
+  SEGUE_RETURN_IF_ERROR(parts_.fences.raise(operation.fence()));
+  if (!operation.has_barrier() &&
+      parts_.fences.awaits_reports(operation.fence().epoch(), parts_.catalog.state().routers())) {
+    return Status(Code::kCatalogUnavailable,
+                  "the catalog leader has just started, and waits for all routers; try again");
   }
   return {};
 }

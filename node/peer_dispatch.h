@@ -6,6 +6,7 @@
 #include "node/cluster/history/node_history.h"
 #include "node/cluster/placement/placement_controller.h"
 #include "node/cluster/replication/replicator.h"
+#include "node/fence_keeper.h"
 #include "node/shards/host/memory_data_center.h"
 
 namespace segue::node {
@@ -13,7 +14,8 @@ namespace segue::node {
 /// Dispatches the frames received from routers and other nodes. Queue operations go to
 /// MemoryDataCenter, which hosts this node's queues. Catalog operations go to CatalogLeader or
 /// CatalogFeed, shard transfers to PlacementController, and log entries to Replicator. Validates
-/// each frame's type and body size. Reactor thread only.
+/// each frame's type and body size, and refuses the writes of displaced MQTT connections. Reactor
+/// thread only.
 class PeerDispatch final : public PeerHandler {
  public:
   struct Parts {
@@ -23,6 +25,7 @@ class PeerDispatch final : public PeerHandler {
     Replicator& replicator;
     NodeHistory& history;
     PeerOutput& output;
+    FenceKeeper& fences;
   };
 
   /// The objects in `parts` must outlive this object.
@@ -37,6 +40,9 @@ class PeerDispatch final : public PeerHandler {
 
  private:
   Status on_publishes(PeerId peer, const v1::ShardPublishes& publishes, const SharedBytes& bodies);
+  void on_publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies);
+  void on_consumer_command(PeerId peer, const v1::ConsumerCommand& command);
+  void on_router_resumed(PeerId peer, const v1::ConsumerCommands& commands);
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
   void on_catalog_request(PeerId peer, const v1::CatalogRequest& request);
   /// Returns the id and version of `peer` if it is a node, and otherwise null.

@@ -113,6 +113,8 @@ void Reactor::tick() {
   // The history must not take the last disk space or memory from messages.
   if (!draining_ && !parts_.memory.blocked()) parts_.history.on_tick();
   if (parts_.catalog.was_removed() && !stopping_) stop();
+  const DeclareWaits::Progress progress = parts_.catalog.progress();
+  catalog_is_slow_ = progress.committed < std::exchange(proposed_at_tick_, progress.proposed);
   report_state();
 }
 
@@ -136,6 +138,7 @@ void Reactor::report_state() {
   parts_.links.lost_routers().describe(parts_.catalog.state().routers(), now_, state);
   reported_leading_ = parts_.catalog.leads();
   state.set_leads_catalog(reported_leading_);
+  state.set_catalog_is_slow(reported_leading_ && catalog_is_slow_);
   reported_reaching_leader_ = parts_.catalog.reaches_leader();
   state.set_reaches_catalog_leader(reported_reaching_leader_);
   reported_vouched_ = parts_.catalog.vouched();
@@ -151,6 +154,9 @@ void Reactor::report_state() {
   client_publishes_.add(Flow::kPublished, parts_.links.take_client_publishes(), now_);
   client_publishes_.describe(now_, *state.mutable_client_publishes());
   state.set_wall_ms(parts_.clock.wall_ms());
+  // New connections must get later epochs than those that the shards have stored.
+  parts_.cluster_clock.observe(state.cluster_time());
+  state.set_cluster_time(parts_.cluster_clock.now());
   state.set_memory_bytes(std::max(state.memory_bytes(), resident_bytes_));
   parts_.links.set_state(state, now_);
 }

@@ -3,6 +3,7 @@
 #include <cstdint>
 
 #include "common/base/clock.h"
+#include "common/base/cluster_clock.h"
 #include "common/process/logging.h"
 #include "node/base/peer/link_server.h"
 #include "node/catalog/node_catalog.h"
@@ -29,6 +30,7 @@ class Reactor {
     Replicator& replicator;
     NodeHistory& history;
     LinkServer& links;
+    ClusterClock& cluster_clock;
     const Clock& clock;
     Logger& log;
   };
@@ -88,6 +90,8 @@ class Reactor {
   bool reported_leading_ = false;
   bool reported_reaching_leader_ = false;
   CatalogIndex reported_vouched_;
+  CatalogIndex proposed_at_tick_;  // the catalog's last proposal at the previous tick
+  bool catalog_is_slow_ = false;   // see NodeState
   bool stopping_ = false;
   bool draining_ = false;
   bool checkpointed_ = false;

@@ -13,6 +13,7 @@
 #include "router/catalog/catalog_follower.h"
 #include "router/catalog/catalog_requests.h"
 #include "router/catalog/catalog_view.h"
+#include "router/catalog/connection_fences.h"
 #include "router/catalog/departed_routers.h"
 #include "router/catalog/exclusive_queues.h"
 #include "router/catalog/queue_lookup.h"
@@ -65,9 +66,8 @@ Authenticator::Options login_options(const ClusterConfig& config, const MemorySh
 /// The router's components, declared in dependency order.
 struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   Components(const ClusterConfig& config, const std::string& router_id, ClientOutput& clients,
-             const LoopTime& start, Random& random, Logger& logger,
-             const RunInBackground& background)
-      : time(start),
+             const Clock& clock, Random& random, Logger& logger, const RunInBackground& background)
+      : time{clock.now(), clock.wall_ms()},
         log(logger),
         shares{config.find_router(router_id)->memory_limit},
         request_pool(shares.request_bytes()),
@@ -85,6 +85,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         node_requests(config.timeouts.request, routes, time),
         catalog_requests(nodes, catalog_leader, catalog.state(), random, kLeaderWait,
                          config.timeouts.request, time),
+        fences({shares.ended_connections(), config.timeouts.shard_unavailable_timeout}, clock,
+               {nodes, node_requests, catalog, catalog_leader, catalog_requests}, time),
         lookup(router_id, incarnation, catalog, leaders),
         usage(catalog, nodes, node_requests, time),
         publish(config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
@@ -123,7 +125,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 router_id},
                core, clients, time, log),
         wire_config(config),
-        wire({wire_config, shares, incarnation, core, catalog, peers, time, log}) {
+        wire({wire_config, shares, incarnation, core, catalog, peers, fences, time, log}) {
     catalog.set_observer(this);
     if (tokens.enabled()) audit.enable();
   }
@@ -138,7 +140,10 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
     exclusive.on_queue_deleted(queue);
     delivery.on_queue_deleted(queue);
   }
-  void on_vhost_closed() override { core.on_vhost_closed(); }
+  void on_vhost_closed() override {
+    core.on_vhost_closed();
+    for (const auto& [name, protocol] : wire.protocols()) protocol->on_vhost_closed();
+  }
   void on_users_changed() override {
     core.on_users_changed();
     delivery.on_users_changed();
@@ -147,7 +152,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   void on_members_changed() override { members_listener(); }
   void on_catalog_replaced() override {
     members_listener();
-    core.on_vhost_closed();
+    on_vhost_closed();
     on_users_changed();
     exclusive.on_catalog_replaced();
     delivery.on_catalog_replaced();
@@ -171,6 +176,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 {"node_ahead_ms", node.clock_skew_ms},
                 {"advice", "delays and TTLs will be inexact; synchronize the clocks"}});
     }
+    fences.clock().observe(node.state.cluster_time());
     departed.on_node_state(node);
     leaders.on_node_state(node);
     routes.follow_leaders();
@@ -185,9 +191,10 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
 
   v1::Reply answer(const v1::RouterQuery& query) {
     if (query.request().has_trace()) return traces.answer(query.request().trace());
-    if (query.claims().empty()) return local_clients.answer(query);
-    for (const auto& [name, protocol] : wire.protocols()) protocol->on_router_query(query);
-    return {};
+    if (query.claims().empty() && query.released().empty()) return local_clients.answer(query);
+    v1::Reply reply;
+    for (const auto& [name, protocol] : wire.protocols()) protocol->on_router_query(query, reply);
+    return reply;
   }
 
   void renew_catalog_lease() {
@@ -215,6 +222,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   ShardRoutes routes;
   NodeRequests node_requests;
   CatalogRequests catalog_requests;
+  ConnectionFences fences;
   QueueLookup lookup;
   VhostUsage usage;
   PublishPath publish;
@@ -247,8 +255,7 @@ Router::Router(const ClusterConfig& config, const std::string& router_id, Client
                const Clock& clock, Random& random, Logger& log, const RunInBackground& background)
     : clock_(clock),
       components_(std::make_unique<Components>(
-          config, router_id, clients, LoopTime{clock.now(), clock.wall_ms()}, random, log,
-          [this, background](Task work, Task done) {
+          config, router_id, clients, clock, random, log, [this, background](Task work, Task done) {
             background(std::move(work), [this, done = std::move(done)] {
               update_time();
               done();
@@ -345,6 +352,8 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
   components_->log.info("node_up", {{"node", id},
                                     {"incarnation", hello.incarnation()},
                                     {"catalog_leader", hello.catalog_leader()}});
+  // This comes first, so that the node refuses the resent writes of displaced connections.
+  components_->fences.on_node_up(*node);
   components_->leaders.on_node_state(*node);
   components_->catalog_leader.on_node_up(*node);
   components_->follower.on_node_up(*node);
@@ -463,6 +472,7 @@ void Router::on_tick() {
   components_->publish.stats().on_tick();
   components_->publish.traces().on_tick(components_->time.now);
   components_->peers.on_tick();
+  components_->fences.on_tick();
   components_->history.on_tick();
   components_->explainer.on_tick();
   components_->attention.on_tick();
@@ -508,6 +518,7 @@ void Router::end_iteration() {
     components_->lists.end_iteration();
     components_->publish.end_iteration();
     components_->core.end_iteration();
+    components_->fences.end_iteration();
     components_->nodes.flush(components_->catalog.state(), components_->time.now);
     used_core = components_->wire.end_iteration();
   } while (used_core || components_->node_went_down);

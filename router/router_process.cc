@@ -233,9 +233,7 @@ RouterProcessImpl::RouterProcessImpl(const ClusterConfig& config, const std::str
           log_) {
   router_.add_protocol<amqp::Protocol>("amqp");
   router_.add_protocol<amqp10::Protocol>("amqp10");
-  router_.add_protocol<mqtt::Protocol>("mqtt", []() -> std::int64_t {
-    return std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
-  });
+  router_.add_protocol<mqtt::Protocol>("mqtt");
   router_.add_protocol<stomp::Protocol>("stomp");
   poller_.add_fd(mailbox_.fd());
 }

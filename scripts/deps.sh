@@ -20,7 +20,7 @@ group_test+=(etcd-server etcd-client iproute2 nftables spin)
 # For AMQP.
 group_test+=(python3-pika python3-celery amqp-tools amqp-specs python3-qpid-proton)
 # For MQTT.
-group_test+=(mosquitto mosquitto-clients python3-paho-mqtt)
+group_test+=(mosquitto mosquitto-clients python3-paho-mqtt libfaketime)
 # For STOMP.
 group_test+=(python3-stomp)
 # npm fetches the JavaScript clients. Debian's package would conflict with another build of Node.js.

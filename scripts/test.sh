@@ -27,7 +27,7 @@ Phases that the workflow runs beside .ci/run:
 Phases of ./dev soak:
   crash       run the crash tests with many more rounds
   simulation  simulate 10,000 seeds, and check that planted bugs are found
-  faults      inject 200 random faults into replicated clusters of real processes, and more under MQTT QoS 2
+  faults      inject 200 random faults into replicated clusters of real processes, and more under MQTT clients
   tenants     run expensive but legal topologies and traffic beside a second tenant
   mqtt        compare many long random MQTT sessions with Mosquitto
   upgrade     upgrade a replicated cluster from commit ec17856e, under load
@@ -200,7 +200,7 @@ phase_faults() {
   step 'build programs' build release segue_programs &&
     step faults tests/faults/run.py --rounds 200 --clusters "$jobs" &&
     SEGUE_SOAK=1 step 'MQTT faults' /usr/bin/python3 -B -m pytest -q -p no:cacheprovider \
-      tests/operations/protocols/test_mqtt_failures.py -k random_faults
+      tests/operations/protocols/test_mqtt_{failures,state}.py -k random_faults
 }
 
 phase_tenants() {

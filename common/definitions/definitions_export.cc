@@ -4,8 +4,20 @@
 
 #include "common/catalog/catalog_state.h"
 #include "common/names/mqtt_names.h"
+#include "common/rules/queue_arguments.h"
 
 namespace segue {
+
+namespace {
+
+/// Returns true if the queue stores an MQTT session that ends with its connection.
+bool is_clean_mqtt_session(const v1::QueueDescription& queue) {
+  const auto expires = queue.arguments().find(std::string(kExpires.name));
+  return is_mqtt_session_queue(queue.name()) && expires != queue.arguments().end() &&
+         expires->second.int_value() == kMqttCleanSessionExpiryMs;
+}
+
+}  // namespace
 
 Status export_vhost(RequestSender& session, const ExportVisitor& visit) {
   SEGUE_RETURN_IF_ERROR(each_exchange(session, {}, [&](const v1::ExchangeDescription& exchange) {
@@ -13,7 +25,8 @@ Status export_vhost(RequestSender& session, const ExportVisitor& visit) {
   }));
   std::set<std::string> exported;
   const auto visit_queue = [&](const v1::QueueDescription& listed) {
-    if (listed.exclusive() || is_internal_queue(listed.name())) return Status();
+    if (listed.exclusive() || is_internal_queue(listed.name()) || is_clean_mqtt_session(listed))
+      return Status();
     if (listed.name().starts_with(kReservedNamePrefix)) {
       if (visit.skipped_queue) visit.skipped_queue(listed.name());
       return Status();

@@ -4,6 +4,7 @@
 // that RabbitMQ's MQTT plugin also has are the same as there.
 
 #include <algorithm>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -31,15 +32,9 @@ inline constexpr char kMqttOptionsArgument[] = "x-mqtt-subscription-opts";
 /// translates to it, so it needs no topic permission.
 inline constexpr char kMqttMembershipKey[] = "$share/";
 
-/// Starts the producer id under which a session's records are written. Every other producer id
-/// starts with its user's name, if the cluster has users.
-inline constexpr std::string_view kMqttRecordProducerPrefix{"\0mqtt\0", 6};
-
-/// Returns true for a small write of a session's record. Neither an alarm nor a quota blocks it,
-/// because subscribers need it to consume the messages that have caused them.
-inline bool is_urgent_publish(std::string_view producer_id, std::size_t body_bytes) {
-  return producer_id.starts_with(kMqttRecordProducerPrefix) && body_bytes <= 32 << 10;
-}
+/// The x-expires of a session that ends with its connection. It removes the queue after a router's
+/// crash. It is not a whole number of seconds, so it differs from that of every kept session.
+inline constexpr std::int64_t kMqttCleanSessionExpiryMs = 60'500;
 
 inline bool is_mqtt_session_queue(std::string_view name) {
   return name.starts_with(kMqttSessionPrefix);

@@ -195,6 +195,7 @@ std::optional<Resend> resend_of(const v1::QueueRequest& request) {
     case Request::kRecordHistory:
     case Request::kReadHistory:
     case Request::kTrace:
+    case Request::kRaiseFences:
       return Resend::kSafe;
     case Request::KIND_NOT_SET:
       break;

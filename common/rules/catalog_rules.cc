@@ -397,6 +397,8 @@ Status CatalogRules::dispatch(const CatalogState& state, const v1::CatalogOperat
     case v1::CatalogOperation::kPartition:
       decide_partition(state, operation.partition(), decision);
       return {};
+    case v1::CatalogOperation::kBarrier:
+      return {};
     case v1::CatalogOperation::KIND_NOT_SET:
       break;
   }

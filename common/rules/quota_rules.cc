@@ -58,8 +58,12 @@ Status check_counts(const CatalogState& state, const CatalogLimits& limits, cons
             ? fmt::format(" (each partition counts as a queue, and this queue needs {} more)",
                           added)
             : "";
-    return check_object_count(name, "queue", objects.queues + objects.further_partitions,
-                              vhost.has_max_queues(), vhost.max_queues(), added, note);
+    std::size_t queues = objects.queues + objects.further_partitions;
+    for (const char* internal : {kMqttRetainedQueue, kMqttRecordQueue}) {
+      if (state.find_queue(name, internal) != nullptr) --queues;
+    }
+    return check_object_count(name, "queue", queues, vhost.has_max_queues(), vhost.max_queues(),
+                              added, note);
   }
   if (change.has_exchange_created()) {
     return check_object_count(name, "exchange", objects.exchanges, vhost.has_max_exchanges(),

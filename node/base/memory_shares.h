@@ -33,6 +33,8 @@ struct MemoryShares {
   }
   /// The stored positions of streams. A checkpoint needs up to twice as much again while it runs.
   std::uint64_t position_bytes() const { return capacity() / 8; }
+  /// The epochs of MQTT connections.
+  std::uint64_t fence_bytes() const { return capacity() / 64; }
   /// The keys of all last-value queues.
   std::uint64_t key_bytes() const { return capacity() / 4; }
 

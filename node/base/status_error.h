@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/status.h"
+#include "common/proto_helpers/error_cause.h"
 #include "segue/v1/catalog.pb.h"
 #include "segue/v1/types.pb.h"
 
@@ -27,6 +28,12 @@ inline v1::Error status_error(const Status& status, std::string entity = {}) {
 /// Builds a wire error. Requires a `code` that the protocol defines.
 inline v1::Error status_error(Code code, std::string entity, std::string text) {
   return status_error(Status(code, std::move(text)), std::move(entity));
+}
+
+/// Returns the error for an MQTT connection that a newer one has displaced. See v1::Fence.
+inline Status connection_outdated() {
+  return with_cause(Status(Code::kStaleEpoch, "a newer connection has the same client id"),
+                    Cause::CONSUMER_DISPLACED, {"the session"});
 }
 
 /// Returns the outcome of a catalog operation that has failed.

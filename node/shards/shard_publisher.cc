@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/names/fence_key.h"
 #include "node/base/status_error.h"
 #include "node/shards/enqueue_plan.h"
 #include "node/shards/overflow.h"
@@ -85,7 +86,8 @@ void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, Share
   // duplicate, because the original may not have committed yet.
   const bool waits = work.plan.has_logged() || work.any_known || work.plan.has_duplicates();
   if (work.any_known) repeat_refusals(publish, work);
-  if (work.any_known && !from_client) {
+  // These producers resend a message for as long as one of its queues is full.
+  if (work.any_known && (!from_client || is_fenced(publish.producer_id()))) {
     state_.producers().note_resend(publish.producer_id(), context_.clock.wall_ms);
   }
   if (const Status status = enqueue(publish, work); !status) {
@@ -169,6 +171,7 @@ void ShardPublisher::repeat_refusals(const v1::ShardPublish& publish, Work& work
       refusal.set_queue_id(queue_id.value);
       *refusal.mutable_error() = overflow_error(*queue);
       refusal.set_sealed(queue->settings.sealed);
+      refusal.set_repeated(true);
       refusal.add_messages(position);
     }
   }

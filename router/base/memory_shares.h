@@ -28,6 +28,9 @@ struct MemoryShares {
   std::uint64_t api_bytes() const { return limit / 4; }
   /// The memory for the wills of MQTT clients that have disconnected.
   std::uint64_t will_bytes() const { return limit / 8; }
+  /// The number of MQTT connections whose epochs are remembered after they have ended. Each takes
+  /// about 128 bytes.
+  std::uint64_t ended_connections() const { return limit / (32 << 10); }
   /// The body of one HTTP request.
   std::uint64_t upload_bytes() const { return limit / 16; }
   /// The password hashes that may be computed at once. Each takes 19 MiB.

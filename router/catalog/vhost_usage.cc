@@ -80,13 +80,13 @@ void VhostUsage::record(const std::string& vhost, const std::string& node, std::
   if (definition == nullptr || !definition->has_max_bytes()) return;
   if (usage.sum < definition->max_bytes()) return;
   auto refusal = std::make_shared<Route>();
-  refusal->status =
-      Status(Code::kResourceError,
-             fmt::format("virtual host {} is full: its queues have {} bytes, and its "
-                         "max_bytes is {}; headers, queue files and stream positions "
-                         "count too; consume messages, delete positions, or raise the "
-                         "limit",
-                         in_quotes(vhost), usage.sum, definition->max_bytes()));
+  const Status full(Code::kResourceError,
+                    fmt::format("virtual host {} is full: its queues have {} bytes, and its "
+                                "max_bytes is {}; headers, queue files and stream positions "
+                                "count too; consume messages, delete positions, or raise the "
+                                "limit",
+                                in_quotes(vhost), usage.sum, definition->max_bytes()));
+  refusal->status = with_cause(full, Cause::VHOST_FULL);
   usage.refusal = std::move(refusal);
 }
 

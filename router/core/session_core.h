@@ -4,6 +4,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "common/base/loop_time.h"
 #include "common/config/config.h"
@@ -95,14 +96,17 @@ class SessionCore {
   bool accepts_publishes(const Session& session) const {
     return !draining_ || session.identity().management;
   }
-  /// Leaves the batch unconfirmed unless accepts_publishes(). For `skips_sync`, see
-  /// v1::ShardPublish.
-  void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies,
-               bool skips_sync = false) {
+  /// Leaves the batch unconfirmed unless accepts_publishes(). See PublishPath::on_publish() for the
+  /// other arguments.
+  void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies, bool skips_sync = false,
+               std::vector<bool> retained_copies = {}) {
     if (!accepts_publishes(session)) return;
     if (session.status_only()) return close_without_catalog(session);
-    paths_.publish.on_publish(session, batch, std::move(bodies), skips_sync);
+    paths_.publish.on_publish(session, batch, std::move(bodies), skips_sync,
+                              std::move(retained_copies));
   }
+  /// See InflightPublishes::has_full_disk().
+  bool has_full_disk(ShardId shard) const { return paths_.publish.shards().has_full_disk(shard); }
   const VhostUsage& vhost_usage() const { return paths_.publish.usage(); }
   /// Returns the error that a message with this header is certain to be rejected with, if any.
   std::optional<v1::Error> check_publish(const Session& session,

@@ -82,6 +82,8 @@ void DeliveryFlow::add_partitions(Consumer& consumer, const v1::QueueDefinition&
     original.set_prefetch_bytes((original.prefetch_bytes() + count - 1) / count);
   v1::Subscribe terms = original;
   terms.set_follows_resize(terms.subscribed_ms() > 0);
+  // Each partition has its own shard, and learns that shard's id with its first answer.
+  if (terms.has_transient_id()) terms.set_transient_id(0);
   const std::uint64_t window = terms.window_bytes();
   terms.set_window_bytes(std::max(window / count, std::min(window, kMinPartitionWindowBytes)));
   const bool is_new = consumer.consume_request && !consumer.tags;

@@ -142,6 +142,8 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   subscription.set_exclusive((consume.exclusive() || consume.displace()) &&
                              !subscription.has_stream());
   subscription.set_displace(consume.displace());
+  if (consume.displace() && session.fence()) *subscription.mutable_fence() = *session.fence();
+  if (consume.cancel_on_restart()) subscription.set_transient_id(0);
   subscription.set_reports_positions(consume.reports_positions());
   const std::uint64_t parts =
       1 + session.dialect().tag_weight * consume.tag().size() / kUncountedTagBytes;
@@ -620,6 +622,7 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
       v1::Subscribe& terms = subscription->terms;
       terms.clear_follows_resize();
       terms.set_activated_ms(role.activated_ms());
+      if (terms.has_transient_id()) terms.set_transient_id(role.transient_id());
       if (role.subscribed_ms() > 0) terms.set_subscribed_ms(role.subscribed_ms());
       // Deliveries can overtake this event.
       if (role.has_offset() && !terms.stream().resumes()) continue_at(role.offset(), *subscription);

@@ -1,6 +1,5 @@
 #include "router/monitoring/router_peers.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "common/catalog/user_tags.h"
@@ -52,6 +51,11 @@ void RouterPeers::gather(v1::RouterQuery query, Done done) {
   start_waiting();
 }
 
+void RouterPeers::announce(v1::RouterQuery query, Done done) {
+  waiting_.push_back({std::nullopt, std::move(query), std::move(done), /*asks_self=*/false});
+  start_waiting();
+}
+
 bool RouterPeers::is_abandoned(const Gather& gather) const {
   return gather.session && !sessions_.contains(*gather.session);
 }
@@ -80,7 +84,7 @@ void RouterPeers::start_waiting() {
 void RouterPeers::finish(Gather& gather) {
   if (is_abandoned(gather)) return;
   for (const auto& [router, node] : gather.awaited) gather.result.add_missing_routers(router);
-  gather.replies[router_id_] = answer_(gather.query);
+  if (gather.asks_self) gather.replies[router_id_] = answer_(gather.query);
   gather.done(gather.replies, std::move(gather.result));
 }
 
@@ -107,8 +111,6 @@ void RouterPeers::on_relay(Node& node, v1::Relay& message) {
 }
 
 void RouterPeers::on_tick() {
-  if (std::ranges::none_of(nodes_.all(), [](const auto& node) { return node.second->up; }))
-    cut_off_at_ = time_.now;
   while (!running_.empty() && running_.begin()->second.deadline <= time_.now)
     finish(running_.extract(running_.begin()).mapped());
   start_waiting();

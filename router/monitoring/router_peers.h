@@ -42,10 +42,10 @@ class RouterPeers {
               Reach reach = Reach::kAllRouters);
   /// Like the function above, but asks on behalf of no user, and always calls `done`.
   void gather(v1::RouterQuery query, Done done);
+  /// Like the function above, but asks only the other routers.
+  void announce(v1::RouterQuery query, Done done);
 
-  /// Returns true if this router has reached no node at some tick from `time` on. It may then have
-  /// missed queries.
-  bool was_cut_off_since(TimePoint time) const { return cut_off_at_ >= time; }
+  const std::string& router_id() const { return router_id_; }
 
   void on_relay(Node& node, v1::Relay& message);
   void on_tick();
@@ -55,6 +55,7 @@ class RouterPeers {
     std::optional<SessionId> session;
     v1::RouterQuery query;
     Done done;
+    bool asks_self = true;
     TimePoint deadline{};
     std::map<std::string, Node*> awaited{};  // the node that relays to each router
     Replies replies{};
@@ -76,7 +77,6 @@ class RouterPeers {
   std::uint64_t next_id_ = static_cast<std::uint64_t>(time_.wall_ms) << 16;
   std::map<std::uint64_t, Gather> running_;
   std::deque<Gather> waiting_;
-  TimePoint cut_off_at_ = TimePoint::min();
 };
 
 }  // namespace segue::router

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/names/mqtt_names.h"
+#include "common/names/fence_key.h"
 #include "common/proto_helpers/throttle.h"
 #include "router/base/errors.h"
 
@@ -42,6 +42,12 @@ std::uint64_t window_cost(const PendingPublish& publish) {
 bool is_temporary(const v1::Error& error) {
   return error.code() == static_cast<std::uint32_t>(Code::kShardBlocked) ||
          error.code() == static_cast<std::uint32_t>(Code::kShardUnavailable);
+}
+
+v1::Error with_full_disk(v1::Error error, ShardId shard) {
+  error.mutable_cause()->set_reason(Cause::DISK_FULL);
+  error.mutable_cause()->add_arguments(std::to_string(shard.value));
+  return error;
 }
 
 // Keeps a rejection from implying that an earlier attempt stored nothing.
@@ -117,6 +123,11 @@ void InflightPublishes::report_throttle(const Backlog& backlog,
 bool InflightPublishes::fails_fast(const Backlog& backlog) const {
   return backlog.route->usable() && backlog.peer->node->state.refuses_publishes() &&
          !backlog.is_urgent;
+}
+
+bool InflightPublishes::has_full_disk(ShardId shard) const {
+  const auto backlog = backlogs_.find(backlog_key(shard, false));
+  return backlog != backlogs_.end() && fails_fast(backlog->second);
 }
 
 bool InflightPublishes::has_room(const Peer& peer, std::uint64_t cost) const {
@@ -288,7 +299,8 @@ void InflightPublishes::on_refusal(Backlog& backlog, Pending::iterator found,
   if (temporary && !confirm.refused() && !found->second->ledger->closed()) {
     keep_refused(backlog, *found->second);
   } else {
-    listener_.on_refused(*found->second, with_earlier_attempt(*found->second, error));
+    const v1::Error reason = confirm.refused() ? with_full_disk(error, backlog.shard) : error;
+    listener_.on_refused(*found->second, with_earlier_attempt(*found->second, reason));
     complete(backlog, found);
   }
 }
@@ -366,7 +378,8 @@ v1::Error InflightPublishes::refusal(const Backlog& backlog, const PendingPublis
   const bool reachable = backlog.route->usable();
   std::string text = fmt::format("shard {}: {}", backlog.shard.value, unavailable_reason(backlog));
   const Code code = reachable ? Code::kShardBlocked : Code::kShardUnavailable;
-  return with_earlier_attempt(publish, make_error(code, "", std::move(text)));
+  const v1::Error error = with_earlier_attempt(publish, make_error(code, "", std::move(text)));
+  return fails_fast(backlog) ? with_full_disk(error, backlog.shard) : error;
 }
 
 // ---- nodes

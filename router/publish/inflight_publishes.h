@@ -86,6 +86,9 @@ class InflightPublishes {
   void count_client_publishes(std::uint32_t count) { client_publishes_ += count; }
   /// Returns the reason why the shard cannot accept publishes, or "" if it is available.
   std::string unavailable_reason(ShardId shard, Node* node) const;
+  /// Returns true while a shard that has rejected a publish with the cause DISK_FULL would do so
+  /// again.
+  bool has_full_disk(ShardId shard) const;
 
  private:
   struct Peer;

@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/catalog/partitions.h"
+#include "common/names/fence_key.h"
 #include "router/base/errors.h"
 #include "router/publish/batch_split.h"
 
@@ -224,6 +225,16 @@ void PartitionRouter::send(const v1::QueueDefinition& queue, const Piece& piece,
   }
 }
 
+void PartitionRouter::send_alone(QueueId queue, const Piece& piece) {
+  const PendingPublish& original = piece.whole->original;
+  auto part = make_part(*piece.whole, piece.positions);
+  part->wire.mutable_producer_id()->append(1, '\0').append(std::to_string(queue.value));
+  part->wire.set_shard(original.wire.shard());
+  part->wire.add_targets()->set_queue_id(queue.value);
+  part->required_index = original.required_index;
+  send_part(piece.whole, std::move(part));
+}
+
 void PartitionRouter::send_part(const Whole& whole, std::unique_ptr<PendingPublish> part) {
   ++whole->unanswered;
   part->whole = whole;
@@ -233,8 +244,12 @@ void PartitionRouter::send_part(const Whole& whole, std::unique_ptr<PendingPubli
 
 void PartitionRouter::on_stored(const PendingPublish& publish, const v1::ShardConfirm& confirm) {
   const bool is_closed = publish.ledger->closed();
+  // An MQTT client resends a QoS 2 message under the same identity until every queue has it.
+  const auto is_retried = [&](const v1::QueueRefusal& refusal) {
+    return refusal.sealed() || (refusal.repeated() && is_fenced(publish.wire.producer_id()));
+  };
   if (publish.whole == nullptr &&
-      (is_closed || std::ranges::none_of(confirm.refusals(), &v1::QueueRefusal::sealed)))
+      (is_closed || std::ranges::none_of(confirm.refusals(), is_retried)))
     return listener_.on_stored(publish, confirm);
   const Whole whole = publish.whole != nullptr ? publish.whole : make_whole(publish);
   whole->result.set_durability(std::max(whole->result.durability(), confirm.durability()));
@@ -245,6 +260,9 @@ void PartitionRouter::on_stored(const PendingPublish& publish, const v1::ShardCo
       add_waiting(queue, {whole, in_whole(refusal.messages(), publish)}).sealed =
           refusal.queue_id();
       blocked_.emplace(publish.ledger->options().session, queue);
+    } else if (is_retried(refusal)) {
+      ++whole->unanswered;
+      retries_.push_back({queue, {whole, in_whole(refusal.messages(), publish)}});
     } else {
       add_refusal(*whole, queue, in_whole(refusal.messages(), publish), refusal.error());
     }
@@ -286,6 +304,10 @@ void PartitionRouter::forget(PublishLedger& ledger) {
 }
 
 void PartitionRouter::end_iteration() {
+  for (const auto& [queue, piece] : std::exchange(retries_, {})) {
+    if (!piece.whole->original.ledger->closed()) send_alone(queue, piece);
+    end_one(*piece.whole);
+  }
   if (blocked_.empty()) return;
   for (const Key& key : std::exchange(blocked_, {})) {
     if (lines_.contains(key)) advance(key);

@@ -83,6 +83,9 @@ class PartitionRouter final : private InflightPublishes::Listener {
   /// Returns true while publishes from before the queue's first split may be on their way to it.
   bool awaits_first_split(const v1::QueueDefinition& queue);
   void send(const v1::QueueDefinition& queue, const Piece& piece, Line& line);
+  /// Offers messages again to a queue whose refusal the shard has repeated. They get a producer id
+  /// for that queue alone, which detects further resends once it has accepted them.
+  void send_alone(QueueId queue, const Piece& piece);
   void send_part(const Whole& whole, std::unique_ptr<PendingPublish> part);
   void end_part(const PendingPublish& part);
   void end_one(PartitionedPublish& whole);
@@ -93,8 +96,9 @@ class PartitionRouter final : private InflightPublishes::Listener {
   InflightPublishes::Listener& listener_;
   InflightPublishes shards_;
   std::map<Key, Line> lines_;
-  std::set<Key> blocked_;                         // the lines with waiting messages
-  std::map<QueueId, std::uint64_t> split_marks_;  // see InflightPublishes::mark()
+  std::vector<std::pair<QueueId, Piece>> retries_;  // for send_alone()
+  std::set<Key> blocked_;                           // the lines with waiting messages
+  std::map<QueueId, std::uint64_t> split_marks_;    // see InflightPublishes::mark()
 };
 
 }  // namespace segue::router

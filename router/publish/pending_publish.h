@@ -62,6 +62,8 @@ struct PendingPublish {
   /// `partition_of` is set if it goes to a partition of that queue.
   std::shared_ptr<PartitionedPublish> whole;
   QueueId partition_of;
+  /// See ReceivedBatch::in_progress.
+  std::shared_ptr<const void> in_progress;
 
   TimePoint received_at{};
   /// The time when the publish first found its shard down or blocked.

@@ -11,6 +11,7 @@
 
 #include "common/base/utf8.h"
 #include "common/catalog/replica_sets.h"
+#include "common/names/fence_key.h"
 #include "common/names/mqtt_names.h"
 #include "common/names/reply_queue.h"
 #include "common/proto_helpers/listing.h"
@@ -167,7 +168,7 @@ std::optional<v1::Error> PublishPath::check_header(const Session& session,
 }
 
 void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies,
-                             bool skips_sync) {
+                             bool skips_sync, std::vector<bool> retained_copies) {
   const std::size_t body_bytes = bodies.size();
   auto batch = MessageBatch::parse(SharedBytes::from(std::move(*publish.mutable_batch())),
                                    std::move(bodies));
@@ -185,10 +186,24 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   counts_.received += count;
   shards().count_client_publishes(count);
 
-  route_batch(
-      session,
-      {*std::move(batch), publish.first_seq(), publish.settled_below(), cost, time_, skips_sync},
-      /*released=*/false);
+  Received received{*std::move(batch), publish.first_seq(), publish.settled_below(), time_,
+                    skips_sync};
+  if (retained_copies.empty() && !order_.holds(session.id()))
+    return route_batch(session, std::move(received), /*released=*/false);
+  const std::uint64_t bytes = received.batch->serialized().size();
+  session.ledger()->hold(bytes, kPendingPublishBytes + bytes);
+  if (auto copies = order_.add(session, std::move(received), std::move(retained_copies)))
+    route_batch(session, *std::move(copies), /*released=*/false);
+}
+
+void PublishPath::release_ordered() {
+  for (auto& [id, received] : order_.take_due()) {
+    Session* const session = sessions_.find(id);
+    if (session == nullptr || session->ended()) continue;
+    const std::uint64_t bytes = received.batch->serialized().size();
+    session->ledger()->release(bytes, kPendingPublishBytes + bytes);
+    route_batch(*session, std::move(received), /*released=*/false);
+  }
 }
 
 bool PublishPath::awaits_catalog(const Received& received) const {
@@ -262,6 +277,12 @@ PublishPath::Phase PublishPath::begin_batch(Incoming& incoming) {
   incoming.catalog_current =
       catalog_.complete() && catalog_.was_current_at(incoming.received.time.wall_ms);
   incoming.may_hold = !incoming.released && awaits_catalog(incoming.received);
+  if (const std::vector<bool>& selected = incoming.received.selected; !selected.empty()) {
+    incoming.used_headers.resize(incoming.batch->distinct_headers().size());
+    for (std::uint32_t i = 0; i < selected.size(); ++i) {
+      if (selected[i]) incoming.used_headers[incoming.batch->header_number(i)] = true;
+    }
+  }
   return Phase::kRouting;
 }
 
@@ -274,22 +295,29 @@ PublishPath::Phase PublishPath::find_routes(Incoming& incoming) {
     return Phase::kDone;
   }
   if (!rewrite_batch(incoming)) return Phase::kDone;
-  const std::uint32_t count = incoming.batch->count();
-  scheduler_.budget().spend(count);
+  scheduler_.budget().spend(incoming.batch->count());
   incoming.uniform = incoming.route_bytes <= max_fan_out_bytes_ && is_uniform(incoming);
   if (fan_out_fits(incoming)) {
     report_routes(incoming);
     return Phase::kSubmitting;
   }
-  session.ledger()->reject(
-      incoming.received.first_seq, incoming.received.first_seq + count - 1, incoming.received.cost,
+  reject_as_too_large(incoming);
+  return Phase::kDone;
+}
+
+void PublishPath::reject_as_too_large(Incoming& incoming) {
+  const v1::Error error =
       make_error(Code::kResourceError, "",
                  fmt::format("routing this batch takes more than {} bytes; send smaller batches or "
                              "raise the router's memory_limit",
-                             max_fan_out_bytes_)),
-      {});
-  schedule_flush(session.ledger());
-  return Phase::kDone;
+                             max_fan_out_bytes_));
+  const std::shared_ptr<PublishLedger>& ledger = incoming.session.ledger();
+  for (std::uint32_t i = 0; i < incoming.batch->count(); ++i) {
+    const std::uint64_t seq = incoming.received.first_seq + i;
+    if (incoming.received.includes(i))
+      ledger->reject(seq, seq, message_cost(*incoming.batch, i), error, {});
+  }
+  schedule_flush(ledger);
 }
 
 PublishPath::Phase PublishPath::submit_chunks(Incoming& incoming) {
@@ -320,6 +348,13 @@ Step PublishPath::read_headers(Incoming& incoming) {
       return Step::kDone;  // the batch will be rejected
     if (budget.exhausted()) return Step::kRetryLater;
     Header header;
+    if (!incoming.used_headers.empty() && !incoming.used_headers[i]) {
+      header.is_unused = true;
+      header.route = no_route_;
+      incoming.headers.push_back(std::move(header));
+      previous.reset();
+      continue;
+    }
     header.too_large = headers[i].size() > max_bytes;
     const auto plain = header.too_large ? std::nullopt : scan_plain_header(headers[i]);
     budget.spend(headers[i].size() / 4);
@@ -372,7 +407,7 @@ Step PublishPath::route_header(Incoming& incoming, Header& header) {
   // Rejections repeat the name for each message. A longer name matches no exchange either way.
   header.exchange = parsed_header_.exchange().substr(0, kMaxNameBytes + 1);
   if (header.too_large) {
-    header.route = std::make_shared<Route>();
+    header.route = no_route_;
     return Step::kDone;
   }
   header.bad_property = bad_property(parsed_header_.properties()).has_value();
@@ -396,6 +431,8 @@ Step PublishPath::route_header(Incoming& incoming, Header& header) {
                           incoming.walk, scheduler_.budget(), header.route);
   }
   if (step == Step::kRetryLater) return step;
+  if (parsed_header_.properties().mqtt().repeats_since() != 0)
+    header.route = sessions_in(*header.route);
   if (auto refusal = refusal_of(incoming, header)) header.route = std::move(refusal);
   changed |= apply_delay(incoming, header);
   if (changed) incoming.replacements[incoming.headers.size()] = parsed_header_.SerializeAsString();
@@ -416,12 +453,22 @@ std::shared_ptr<const Route> PublishPath::refusal_of(Incoming& incoming,
   }
   if (header.route->targets.empty()) return nullptr;
   auto refusal = usage_.refusal(incoming.session.identity().vhost);
-  if (refusal &&
-      (only_removes_key(*header.route) ||
-       is_urgent_publish(incoming.session.identity().producer_id, incoming.batch->bodies().size())))
+  if (refusal && (only_removes_key(*header.route) ||
+                  is_urgent_publish(incoming.session.ledger()->options().producer_id,
+                                    incoming.batch->bodies().size())))
     return nullptr;
   if (refusal) incoming.session.ledger()->report_throttle(v1::THROTTLE_VHOST_QUOTA, time_.now);
   return refusal;
+}
+
+std::shared_ptr<const Route> PublishPath::sessions_in(const Route& route) {
+  scheduler_.budget().spend(kListedTargetWork * route.targets.size());
+  auto part = std::make_shared<Route>(route);
+  std::erase_if(part->targets, [this](const Route::Target& target) {
+    return !is_mqtt_session_queue(catalog_.queue_name(target.queue));
+  });
+  part->count_shards();
+  return part;
 }
 
 bool PublishPath::only_removes_key(const Route& route) const {
@@ -486,14 +533,15 @@ void PublishPath::report_routes(const Incoming& incoming) {
     while (end < count && incoming.header_of(end).route == header.route &&
            incoming.header_of(end).exchange == header.exchange)
       ++end;
-    if (header.route->status.is_ok() && !header.too_large)
+    if (header.route->status.is_ok() && !header.too_large && !header.is_unused)
       stats_.count_exchange(session, header.exchange, end - begin, header.target_count());
   }
   if (!traces_.active()) return;
   traces_.examine(session.identity().vhost, *incoming.batch, 0, count, {},
                   [&](TraceTable::Entry& trace, std::uint32_t index, v1::TraceEvent& event) {
                     const Header& header = incoming.header_of(index);
-                    // An MQTT session uses the default exchange only for the internal queues.
+                    // An MQTT session uses the default exchange only for the internal queues. The
+                    // exchange of an unused header is empty too.
                     if (header.exchange.empty() && session.dialect().uses_internal_queues) return;
                     const bool is_invalid =
                         header.too_large || header.bad_property || header.no_reply_queue ||
@@ -513,6 +561,7 @@ void PublishPath::report_routes(const Incoming& incoming) {
 }
 
 bool PublishPath::is_uniform(const Incoming& incoming) const {
+  if (!incoming.received.selected.empty()) return false;
   const Route& first = *incoming.headers[0].route;
   if (!first.status.is_ok() || first.targets.empty()) return false;
   if (!incoming.same_targets || incoming.delayed_batch != nullptr) return false;
@@ -623,7 +672,8 @@ void PublishPath::publish_mixed(Incoming& incoming) {
   for (; end < count && work < kChunkWork; ++end) {
     work += split_work(incoming, end);
     const Header& header = incoming.header_of(end);
-    routes.push_back(complete_locally(incoming, end) ? nullptr : header.route.get());
+    const bool is_sent = incoming.received.includes(end) && !complete_locally(incoming, end);
+    routes.push_back(is_sent ? header.route.get() : nullptr);
     several_parts |= routes.back() != nullptr && header.shard_count() > 1;
   }
   incoming.next_message = end;
@@ -738,6 +788,7 @@ void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
           sizeof target + kListedTargetBytes * static_cast<std::size_t>(target.messages_size());
     }
     publish->split = split;
+    publish->in_progress = incoming.received.in_progress;
     publish->positions = std::move(part.positions);
     ledger->hold(publish->held_bytes, publish->overhead_bytes);
     partitions_.submit(std::move(publish));
@@ -834,8 +885,9 @@ void PublishPath::on_refused(const PendingPublish& publish, const v1::Error& err
   if (ledger.closed()) return;
   if (error.code() == static_cast<std::uint32_t>(Code::kStaleEpoch)) {
     if (Session* session = sessions_.find(ledger.options().session)) {
-      session->close(Code::kStaleEpoch,
-                     "a newer session of the same producer id has published: " + error.text());
+      const bool is_explained = is_fenced(ledger.options().producer_id);
+      const char* const context = "a newer session of the same producer id has published: ";
+      session->close(Code::kStaleEpoch, (is_explained ? "" : context) + error.text());
     }
     return;
   }
@@ -923,6 +975,7 @@ void PublishPath::end_session(Session& session) {
 }
 
 void PublishPath::end_iteration() {
+  if (!order_.empty()) release_ordered();
   partitions_.end_iteration();
   send_notices();
   for (const std::shared_ptr<PublishLedger>& ledger : ledgers_to_flush_) {

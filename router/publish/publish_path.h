@@ -21,6 +21,7 @@
 #include "router/publish/batch_split.h"
 #include "router/publish/partition_router.h"
 #include "router/publish/publish_stats.h"
+#include "router/publish/retained_order.h"
 #include "router/publish/routing_scheduler.h"
 #include "router/session/session_table.h"
 #include "segue/v1/raw.pb.h"
@@ -47,8 +48,11 @@ class PublishPath final : private InflightPublishes::Listener {
                                         const v1::MessageHeader& header) const;
   /// Writes a rejection to the audit log if a permission, a quota or a precondition caused it.
   void audit_rejection(const Session& session, const v1::Error& error) const;
-  /// Handles a Publish frame. Closes the session on a protocol violation.
-  void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies, bool skips_sync);
+  /// Handles a Publish frame. Closes the session on a protocol violation. For `skips_sync`, see
+  /// v1::ShardPublish. `retained_copies` is empty, or marks each message that is the retained copy
+  /// of another one. See RetainedOrder.
+  void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies, bool skips_sync,
+                  std::vector<bool> retained_copies);
   /// Routes the batches that have waited for a current catalog, or rejects them after a timeout.
   void release_held();
   RoutingScheduler& scheduler() { return scheduler_; }
@@ -88,6 +92,8 @@ class PublishPath final : private InflightPublishes::Listener {
     /// Set if `x-delay` applies to only some of the queues. It has those queues, which get a second
     /// copy of the message, and `route` has the others.
     std::shared_ptr<const Route> delayed_route;
+    /// True if none of the selected messages has this header. `route` is then empty.
+    bool is_unused = false;
     bool mandatory = false;
     bool too_large = false;
     bool bad_property = false;
@@ -105,15 +111,7 @@ class PublishPath final : private InflightPublishes::Listener {
       return route->targets.size() + (delayed_route == nullptr ? 0 : delayed_route->targets.size());
     }
   };
-  /// A batch that has been admitted, but not routed.
-  struct Received {
-    MessageBatchPtr batch;
-    std::uint64_t first_seq;
-    std::uint64_t settled_below;
-    std::uint64_t cost;
-    LoopTime time;
-    bool skips_sync;
-  };
+  using Received = ReceivedBatch;
   /// The work that a batch needs next. A batch stays in its phase while the routing budget is used
   /// up, and may skip to kDone from any phase.
   enum class Phase {
@@ -139,6 +137,8 @@ class PublishPath final : private InflightPublishes::Listener {
     bool needs_current_catalog = false;
     /// The headers that have been routed so far.
     std::vector<Header> headers = {};
+    /// Marks the headers of the selected messages. Empty if all messages are selected.
+    std::vector<bool> used_headers = {};
     RouteWalk walk = {};
     /// The memory of the routes, and whether they all have the same targets.
     std::uint64_t route_bytes = 0;
@@ -174,6 +174,8 @@ class PublishPath final : private InflightPublishes::Listener {
   /// Returns true if `received` would have to wait before it is routed through an exchange.
   bool awaits_catalog(const Received& received) const;
   void hold(Session& session, Received received);
+  /// Routes the batches that need not wait for retained copies any longer.
+  void release_ordered();
   /// Routes the batch now, or else in its turn.
   void route_batch(Session& session, Received received, bool released);
   void defer(Incoming incoming);
@@ -183,6 +185,7 @@ class PublishPath final : private InflightPublishes::Listener {
   Phase begin_batch(Incoming& incoming);
   Phase find_routes(Incoming& incoming);
   Phase submit_chunks(Incoming& incoming);
+  void reject_as_too_large(Incoming& incoming);
   /// Returns kRetryLater if the budget ran out. Also stops early, with the same result, after
   /// closing the session.
   Step read_headers(Incoming& incoming);
@@ -194,6 +197,8 @@ class PublishPath final : private InflightPublishes::Listener {
   bool apply_delay(Incoming& incoming, Header& header);
   /// Returns the rejection that the state of this router or of the virtual host calls for, or null.
   std::shared_ptr<const Route> refusal_of(Incoming& incoming, const Header& header) const;
+  /// Returns the part of `route` that leads to the queues of MQTT sessions.
+  std::shared_ptr<const Route> sessions_in(const Route& route);
   /// Returns true if parsed_header_ removes a key from a last-value queue, and so frees space.
   bool only_removes_key(const Route& route) const;
   /// Applies the changed headers. Returns false if the session was closed.
@@ -233,6 +238,8 @@ class PublishPath final : private InflightPublishes::Listener {
   AuditLog& audit_;
   PartitionRouter partitions_;
   RoutingScheduler scheduler_;
+  RetainedOrder order_{time_};
+  const std::shared_ptr<const Route> no_route_ = std::make_shared<Route>();
   PublishStats stats_{catalog_, time_};
   TraceTable traces_;
   Counts counts_;

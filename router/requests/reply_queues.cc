@@ -26,7 +26,7 @@ void ReplyQueues::consume(const RequestContext& context, Session& session, v1::C
   declare.set_exclusive(true);
   declare.set_auto_delete(per_consumer);
   const RequestContext declare_context(
-      context.session(), context.vhost(), context.provisional_login(),
+      context.session(), context.vhost(), context.provisional_login(), /*fence=*/nullptr,
       [this, context, request](v1::Reply& declared, const SharedBytes*) mutable {
         on_declared(context, request, declared);
       });

@@ -51,7 +51,7 @@ RequestContext RequestPath::begin(const Session& session, const RequestPool::Res
                          ? AuditRecord::of(session, request, catalog_.state())
                          : nullptr;
   return RequestContext(
-      session.id(), session.identity().vhost, session.provisional_login(),
+      session.id(), session.identity().vhost, session.provisional_login(), session.fence(),
       [this, id = session.id(), memory, audit, audited, request_id = request.request_id()](
           v1::Reply& reply, const SharedBytes* body) {
         if (audit && audited) audit->write(audit_, sessions_.find(id), reply.error());

@@ -26,6 +26,7 @@ void take_binding(const std::string& vhost, Request& request, v1::BindingDefinit
 void TopologyRequests::change(const RequestContext& context, v1::CatalogOperation operation,
                               Done callback) {
   *operation.mutable_asker() = lookup_.owner(context.session());
+  if (context.fence() != nullptr) *operation.mutable_fence() = *context.fence();
   // A router that knows of no users admits sessions without authentication (a provisional login).
   // Its user list may be outdated, so such a session must not change the catalog.
   const bool no_op_only = context.provisional_login();

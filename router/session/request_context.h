@@ -2,11 +2,13 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "common/base/bytes.h"
 #include "router/base/errors.h"
 #include "router/base/ids.h"
+#include "segue/v1/catalog.pb.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::router {
@@ -21,15 +23,19 @@ class RequestContext {
   /// `provisional_login` is true if the client was admitted without authentication while the
   /// router's catalog may have been outdated. The router skips authentication when its catalog
   /// lists no users.
-  RequestContext(SessionId session, std::string vhost, bool provisional_login, SendReply send_reply)
+  RequestContext(SessionId session, std::string vhost, bool provisional_login,
+                 std::shared_ptr<const v1::Fence> fence, SendReply send_reply)
       : session_(session),
         vhost_(std::move(vhost)),
         provisional_login_(provisional_login),
+        fence_(std::move(fence)),
         send_reply_(std::move(send_reply)) {}
 
   SessionId session() const { return session_; }
   const std::string& vhost() const { return vhost_; }
   bool provisional_login() const { return provisional_login_; }
+  /// See Session::fence().
+  const v1::Fence* fence() const { return fence_.get(); }
 
   void reply(v1::Reply reply, const SharedBytes* body = nullptr) const { send_reply_(reply, body); }
   void done() const { reply({}); }
@@ -48,6 +54,7 @@ class RequestContext {
   SessionId session_;
   std::string vhost_;
   bool provisional_login_;
+  std::shared_ptr<const v1::Fence> fence_;
   SendReply send_reply_;
 };
 

@@ -18,6 +18,7 @@
 #include "router/session/principal.h"
 #include "router/session/publish_ledger.h"
 #include "router/session/session_output.h"
+#include "segue/v1/catalog.pb.h"
 
 namespace segue::router {
 
@@ -73,6 +74,12 @@ class Session {
     identity_.producer_id = std::move(id);
     ledger_->set_producer(identity_.producer_id, epoch);
   }
+
+  /// Makes the nodes refuse the session's catalog changes and displacing consumers once a newer
+  /// connection has raised the fence. Its publishes are fenced by their producer id instead.
+  void set_fence(std::shared_ptr<const v1::Fence> fence) { fence_ = std::move(fence); }
+  /// Returns null unless set_fence() was called.
+  const std::shared_ptr<const v1::Fence>& fence() const { return fence_; }
 
   /// Returns the logged-in user, or "" if the cluster had no users when the session opened.
   const std::string& user() const { return principal_.name; }
@@ -161,6 +168,7 @@ class Session {
 
   Identity identity_;
   Principal principal_;
+  std::shared_ptr<const v1::Fence> fence_;
   bool provisional_login_ = false;
   bool status_only_ = false;
   bool user_deleted_ = false;

@@ -89,11 +89,19 @@ void BufferedSocket::allow_input(const Session* session) {
   socket_->read_until(allowed_);
 }
 
+void BufferedSocket::write_ahead(std::string frame) {
+  if (!output_.muted()) write(std::move(frame));
+}
+
 std::size_t BufferedSocket::flush() {
   if (output_.buffer_.empty() || output_.held_) return 0;
+  return write(std::exchange(output_.buffer_, {}));
+}
+
+std::size_t BufferedSocket::write(std::string bytes) {
   last_output_at_ = services_.time.now;
-  output_.taken_ += output_.buffer_.size();
-  const std::size_t written = socket_->write(std::exchange(output_.buffer_, {}));
+  output_.taken_ += bytes.size();
+  const std::size_t written = socket_->write(std::move(bytes));
   output_.written_ += written;
   return written;
 }

@@ -100,6 +100,8 @@ class BufferedSocket {
   /// Returns true if the socket is not read, because too much input is unconsumed.
   bool input_paused() const { return input_.received() >= allowed_; }
 
+  /// Writes a complete frame ahead of the output that has not been flushed, even if that is held.
+  void write_ahead(std::string frame);
   /// Passes the output to the socket. Returns the number of bytes that were written at once.
   std::size_t flush();
   /// Reports the deliveries that have been written to the session, which then sends more.
@@ -119,6 +121,8 @@ class BufferedSocket {
   bool disconnected() const { return disconnected_; }
   /// See tcp::Socket::peer_has_closed().
   bool peer_has_closed() const { return socket_->peer_has_closed(); }
+  /// See tcp::Socket::input_age().
+  Duration input_age() const { return socket_->input_age(); }
   TimePoint last_output_at() const { return last_output_at_; }
 
   /// Returns the client's IP address, which a proxy may have reported.
@@ -131,6 +135,8 @@ class BufferedSocket {
   Status verify_certificate() { return verify_ ? std::exchange(verify_, {})() : Status(); }
 
  private:
+  std::size_t write(std::string bytes);
+
   const std::shared_ptr<tcp::Socket> socket_;
   const WireServices& services_;
   OutputBuffer& output_;

@@ -42,11 +42,22 @@ void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::strin
   open_needs_sync_ |= needs_sync;
 }
 
+void PublishBatches::add_retained(ChannelNumber channel, std::uint64_t number,
+                                  std::string_view copy_header, std::string_view header,
+                                  std::string_view body, bool needs_sync) {
+  add(channel, number, copy_header, body, needs_sync);
+  open_copies_.resize(open_.count());
+  open_copies_.back() = true;
+  add(channel, number + 1, header, body, needs_sync);
+}
+
 void PublishBatches::close_batch() {
   runs_.emplace_hint(runs_.end(), next_seq_ - 1, std::exchange(open_run_, {}));
   Batch& batch = waiting_.emplace_back();
   batch.count = open_.count();
   batch.needs_sync = std::exchange(open_needs_sync_, false);
+  batch.retained_copies = std::exchange(open_copies_, {});
+  if (!batch.retained_copies.empty()) batch.retained_copies.resize(batch.count);
   batch.publish.set_first_seq(next_seq_ - batch.count);
   // Release the buffers, because most connections are idle most of the time.
   batch.publish.set_batch(std::exchange(open_, {}).take().batch);
@@ -58,7 +69,7 @@ void PublishBatches::close_batch() {
 void PublishBatches::send_waiting() {
   for (; !waiting_.empty(); waiting_.pop_front()) {
     Session* const session = link_.session();
-    auto& [publish, bodies, count, needs_sync] = waiting_.front();
+    auto& [publish, bodies, count, needs_sync, retained_copies] = waiting_.front();
     if (session == nullptr || paused_ || !core_.accepts_publishes(*session) ||
         !session->ledger()->has_room(count, bodies.size() + kMessageCost * count,
                                      publish.batch().size())) {
@@ -66,7 +77,8 @@ void PublishBatches::send_waiting() {
     }
     waiting_bytes_ -= publish.batch().size() + bodies.size();
     publish.set_settled_below(std::min(runs_.begin()->second.first_seq, kept_from_));
-    core_.publish(*session, publish, std::move(bodies), /*skips_sync=*/!needs_sync);
+    core_.publish(*session, publish, std::move(bodies), /*skips_sync=*/!needs_sync,
+                  std::move(retained_copies));
   }
 }
 

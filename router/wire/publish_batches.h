@@ -1,11 +1,13 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <list>
 #include <map>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/messages/message_batch.h"
 #include "router/base/ids.h"
@@ -30,6 +32,10 @@ class PublishBatches {
   /// synced before its delivery if any of its messages `needs_sync`.
   void add(ChannelNumber channel, std::uint64_t number, std::string_view header,
            std::string_view body, bool needs_sync);
+  /// Adds the retained copy of a message as `number`, and the message itself as the next number.
+  /// The message is routed once its copy is stored. See RetainedOrder.
+  void add_retained(ChannelNumber channel, std::uint64_t number, std::string_view copy_header,
+                    std::string_view header, std::string_view body, bool needs_sync);
   /// Closes the open batch, and sends the batches for which there is credit.
   void flush() {
     if (open_bytes_ > 0) close_batch();
@@ -39,7 +45,7 @@ class PublishBatches {
   void set_paused(bool paused) { paused_ = paused; }
   /// Keeps the shards from treating the sequence numbers from `seq` on as settled, so that those
   /// messages can be resent in another session even if they were rejected in this one.
-  void keep_from(std::uint64_t seq) { kept_from_ = seq; }
+  void keep_from(std::uint64_t seq) { kept_from_ = std::min(kept_from_, seq); }
   /// Forgets the publishes after flush(). Requires that the session has been dropped.
   void clear();
   /// Returns true if a batch waits for credit. The caller must then stop reading publishes.
@@ -73,6 +79,7 @@ class PublishBatches {
     SharedBytes bodies;
     std::uint32_t count;
     bool needs_sync;
+    std::vector<bool> retained_copies;
   };
 
   bool fits(std::uint64_t bytes) const;
@@ -92,7 +99,8 @@ class PublishBatches {
   std::string open_bodies_;
   std::uint64_t open_bytes_ = 0;
   bool open_needs_sync_ = false;
-  Run open_run_{};  // not in runs_ yet; empty if `unanswered` is 0
+  std::vector<bool> open_copies_;  // marks the retained copies, and ends with the last one
+  Run open_run_{};                 // not in runs_ yet; empty if `unanswered` is 0
   std::list<Batch> waiting_;
   std::uint64_t waiting_bytes_ = 0;
   std::map<std::uint64_t, Run> runs_;  // by their last sequence number

@@ -12,13 +12,15 @@
 #include "router/base/memory_shares.h"
 
 namespace segue::v1 {
+class Reply;
 class RouterQuery;
-}
+}  // namespace segue::v1
 
 namespace segue::router {
 
 class BufferedSocket;
 class CatalogView;
+class ConnectionFences;
 class RouterPeers;
 class SessionCore;
 
@@ -32,6 +34,7 @@ struct WireServices {
   SessionCore& core;
   const CatalogView& catalog;
   RouterPeers& peers;
+  ConnectionFences& fences;
   const LoopTime& time;
   Logger& log;
 };
@@ -88,8 +91,11 @@ class WireProtocol {
   virtual void on_tick() {}
   /// Runs after the connections' turns. Returns true if it may have used the session core.
   virtual bool end_iteration() { return false; }
-  /// Receives an announcement that a router, possibly this one, has sent through RouterPeers.
-  virtual void on_router_query(const v1::RouterQuery& /*query*/) {}
+  /// Answers an announcement that another router has sent through RouterPeers.
+  virtual void on_router_query(const v1::RouterQuery& /*query*/, v1::Reply& /*reply*/) {}
+  /// Reports that the catalog has marked a virtual host as closing, or has lost one. Must not call
+  /// the session core.
+  virtual void on_vhost_closed() {}
   /// Reports that the router has begun to stop. It closes the sessions once drained() is true.
   virtual void begin_drain() {}
   virtual bool drained() const { return true; }

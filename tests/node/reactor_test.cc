@@ -84,7 +84,8 @@ TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
                          links,
                          clock,
                          disk});
-  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, history_, *output});
+  FenceKeeper fences(clock, 100);
+  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, history_, *output, fences});
   v1::PeerFrame frame;
   frame.set_catalog_index(1);
   frame.mutable_publishes();
@@ -115,7 +116,8 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
                          links,
                          clock,
                          disk});
-  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, history_, links});
+  FenceKeeper fences(clock, 100);
+  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, history_, links, fences});
   links.set_handler(dispatch);
   declare(1);
 
@@ -135,9 +137,9 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   ASSERT_TRUE(router.send(frame, {joined({"a"})}, clock.now()));
 
   DeadLetterLinks dead_letters({}, stored, center->dead_letter_listener(), {}, random, log);
-  Reactor reactor(
-      {disk, *center, *catalog, dead_letters, *placement_, replicator, history_, links, clock, log},
-      std::chrono::seconds(1));
+  Reactor reactor({disk, *center, *catalog, dead_letters, *placement_, replicator, history_, links,
+                   fences.cluster_clock(), clock, log},
+                  std::chrono::seconds(1));
   for (int i = 0; reactor.run_iteration(); ++i) ASSERT_LT(i, 100);
   EXPECT_EQ(disk.unflushed(), 0u);
   ASSERT_EQ(output->confirms.size(), 1u);

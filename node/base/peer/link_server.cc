@@ -403,6 +403,7 @@ void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
   const bool notify = state.leads_catalog() != state_.leads_catalog() ||
                       state.reaches_catalog_leader() != state_.reaches_catalog_leader() ||
                       state.vouched_catalog_index() != state_.vouched_catalog_index() ||
+                      state.catalog_is_slow() != state_.catalog_is_slow() ||
                       state.catalog_term() != state_.catalog_term() ||
                       state.replicates() != state_.replicates() ||
                       state.known_shards() != state_.known_shards() ||

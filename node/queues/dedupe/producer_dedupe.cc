@@ -5,6 +5,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/names/fence_key.h"
+#include "node/base/status_error.h"
+
 namespace segue::node {
 
 const ProducerDedupe::Entry* ProducerDedupe::find(std::string_view producer) const {
@@ -13,6 +16,12 @@ const ProducerDedupe::Entry* ProducerDedupe::find(std::string_view producer) con
 }
 
 Status ProducerDedupe::check_epoch(std::string_view producer, std::uint64_t epoch) const {
+  if (is_fenced(producer)) {
+    for (const std::string_view name : fence_names(producer)) {
+      const Entry* const fence = find(name);
+      if (fence != nullptr && epoch < fence->epoch) return connection_outdated();
+    }
+  }
   const Entry* entry = find(producer);
   if (entry == nullptr || epoch >= entry->epoch) return {};
   return Status(Code::kStaleEpoch,
@@ -68,6 +77,7 @@ void ProducerDedupe::propose(std::string_view producer, std::uint64_t epoch,
   Entry& entry = at != by_producer_.end() ? *at->second : touch(producer);
   entry.epoch = std::max(entry.epoch, epoch);
   for (const NumberRange& range : seqs) entry.in_flight.add(range);
+  if (is_fenced(producer)) propose(raised_fence_name(producer), epoch, {});
 }
 
 void ProducerDedupe::forget_proposed() {
@@ -100,6 +110,9 @@ void ProducerDedupe::apply(std::string_view producer, std::uint64_t epoch,
                        entry.refusals.lower_bound({entry.settled_below, QueueId{0}}));
   recount(entry);
   last_applied_ms_ = time_ms;
+  if (!is_fenced(producer)) return;
+  apply(raised_fence_name(producer), epoch, 0, {}, time_ms);
+  newest_fence_epoch_ = std::max(newest_fence_epoch_, epoch);
 }
 
 void ProducerDedupe::note_resend(std::string_view producer, std::int64_t time_ms) {
@@ -171,6 +184,8 @@ void ProducerDedupe::restore(const v1::ShardState& state) {
   for (const v1::ProducerState& producer : state.producers()) {
     Entry& entry = touch(producer.producer_id());
     entry.epoch = entry.applied_epoch = producer.epoch();
+    if (entry.producer.starts_with(kFencePrefix))
+      newest_fence_epoch_ = std::max(newest_fence_epoch_, entry.epoch);
     entry.settled_below = producer.settled_below();
     entry.last_time_ms = producer.last_time_ms();
     for (const v1::Range& range : producer.enqueued()) {

@@ -37,10 +37,13 @@ inline ProducerKind producer_kind(std::string_view id) {
 /// sequence numbers (`seqs`) that one shard has enqueued. Checkpoints save only the committed ones,
 /// because a crash may lose the others.
 ///
+/// A producer id that starts with a fence key also raises the epoch of an entry for its client id
+/// (see fence_names()). That fence is logged, replicated and moved together with the publish.
+///
 /// ProducerMemory decides when to forget a producer. Reactor thread only.
 class ProducerDedupe {
  public:
-  /// Returns STALE_EPOCH if the shard has seen a newer epoch of this producer.
+  /// Returns STALE_EPOCH if the shard has seen a newer epoch of this producer, or of its fence.
   Status check_epoch(std::string_view producer, std::uint64_t epoch) const;
 
   /// Filters out resent messages. Appends `i` to `fresh` for each `seqs[i]` that is new. Requires
@@ -81,6 +84,8 @@ class ProducerDedupe {
   }
   /// Returns the timestamp of the last apply(), or 0.
   std::int64_t last_applied_ms() const { return last_applied_ms_; }
+  /// Returns the highest epoch of a fence that the shard has stored, or 0.
+  std::uint64_t newest_fence_epoch() const { return newest_fence_epoch_; }
   bool contains(std::string_view producer) const { return by_producer_.contains(producer); }
   std::size_t size() const { return by_producer_.size(); }
 
@@ -114,6 +119,7 @@ class ProducerDedupe {
 
   std::array<Table, 2> tables_;  // by ProducerKind
   std::int64_t last_applied_ms_ = 0;
+  std::uint64_t newest_fence_epoch_ = 0;
   // Finds an entry by producer id. Each key is a view of the id stored in its entry.
   std::unordered_map<std::string_view, Entries::iterator> by_producer_;
 };

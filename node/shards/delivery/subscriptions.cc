@@ -35,6 +35,13 @@ Status displaced_from(const Queue& queue) {
                     Cause::CONSUMER_DISPLACED, {object});
 }
 
+Status restarted_empty(const Queue& queue) {
+  const std::string object = "queue " + queue.display_name();
+  const std::string text =
+      object + " is transient, and has lost its messages because its node restarted; reconnect";
+  return with_cause(Status(Code::kConnectionForced, text), Cause::QUEUE_RESTARTED, {object});
+}
+
 template <typename Event>
 void notify_groups(Queue& queue, Event event, Consumer& consumer) {
   if (!queue.groups) return;
@@ -203,9 +210,15 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
         peer, number, "",
         Status(Code::kNotAllowed, fmt::format("subscribe: consumer {} is in use", number)));
   }
-  if (terms.displace() && displacements_.is_outdated(queue->messages.shard(), queue->messages.id(),
-                                                     terms.subscribed_ms())) {
+  // FenceKeeper has already decided about a consumer with a fence.
+  if (terms.displace() && !terms.has_fence() &&
+      displacements_.is_outdated(queue->messages.shard(), queue->messages.id(),
+                                 terms.subscribed_ms())) {
     return refuse(peer, number, queue->display_name(), displaced_from(*queue));
+  }
+  if (terms.transient_id() != 0 && !queue->messages.durable() &&
+      terms.transient_id() != shards_.of(*queue).transient_id) {
+    return refuse(peer, number, queue->display_name(), restarted_empty(*queue));
   }
   if (std::string refusal = refusal_of(*queue, terms); !refusal.empty()) {
     return refuse(peer, number, queue->display_name(),
@@ -270,6 +283,8 @@ void Subscriptions::report_subscribed(const Consumer& consumer) {
   event.mutable_subscribed()->set_activated_ms(consumer.activated_ms());
   if (const StreamCursor* cursor = consumer.stream(); cursor != nullptr && !cursor->search_end)
     event.mutable_subscribed()->set_offset(offset_of(cursor->next));
+  if (const Queue* queue = consumer.queue(); queue != nullptr && !queue->messages.durable())
+    event.mutable_subscribed()->set_transient_id(shards_.of(*queue).transient_id);
   output_.consumer_event(consumer.peer(), std::move(event));
 }
 
@@ -481,7 +496,11 @@ void Subscriptions::leave_queue(Consumer& consumer, bool interrupted) {
   notify_groups(*queue, &MessageGroups::on_stopped, consumer);
   queue->readers->remove(consumer);
   consumer.stop();
-  if (!queue->has_consumers()) unused_.touch(*queue);
+  if (consumer.displaces()) {
+    unused_.touch(*queue, consumer.peer());
+  } else if (!queue->has_consumers()) {
+    unused_.touch(*queue);
+  }
   if (queue->auto_delete) auto_delete_.consumer_gone(*queue, interrupted);
   queue->drop_readers_if_unused();
 }

@@ -20,8 +20,9 @@ constexpr std::size_t kMaxHeldRequests = 16'384;
 bool LastValueIndexer::must_wait(const v1::QueueRequest& request, Sequence end) const {
   const Queue* const queue = queues_.find_queue(QueueId{request.queue_id()});
   if (queue == nullptr || !queue->last_values) return false;
-  return queue->awaits_index() ||
-         (request.has_browse() && queue->awaits_commit() && queue->messages.window().end() < end);
+  if (queue->awaits_index()) return true;
+  return request.has_browse() && !request.browse().skips_uncommitted() && queue->awaits_commit() &&
+         queue->messages.window().end() < end;
 }
 
 bool LastValueIndexer::holds(PeerId peer, const v1::QueueRequest& request) {

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "common/catalog/partitions.h"
-#include "common/names/mqtt_names.h"
+#include "common/names/fence_key.h"
 #include "common/proto_helpers/throttle.h"
 #include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
@@ -156,7 +156,8 @@ struct MemoryDataCenter::Parts {
         dedupe_memory(queues, memory, logger),
         absence(given.routers, given.router_absence),
         auto_delete(queues, clock, absence, logger, std::move(request_delete)),
-        unused(queues, auto_delete, absence) {}
+        router_clocks(given.router_absence),
+        unused(queues, auto_delete, absence, router_clocks) {}
 
   const Options options;
   PeerOutput& output;
@@ -168,6 +169,7 @@ struct MemoryDataCenter::Parts {
   DedupeMemory dedupe_memory;
   AbsenceClock absence;
   AutoDelete auto_delete;
+  RouterClocks router_clocks;
   UnusedQueues unused;
   std::unique_ptr<DiskBackedParts> with_disk;
   DeadLetterTransport* dead_letter_transport = nullptr;
@@ -257,6 +259,7 @@ struct MemoryDataCenter::Parts {
   }
   void set_time(TimePoint now, std::int64_t wall_ms) {
     absence.advance_to(now);
+    router_clocks.advance_to(now);
     clock.now = now;
     clock.wall_ms = wall_ms;
   }
@@ -481,7 +484,7 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
   RefusedRoutes& refusing = parts.open().refusing;
   // Urgent publishes are independent of the others, and of each other.
   const bool is_urgent = is_urgent_publish(publish.producer_id(), bodies.size());
-  if (publish.resumes() && !is_urgent) refusing.erase(route);
+  if (publish.resumes()) resume_publishes(peer, publish);
   const bool refused_before = refusing.contains(route) && !is_urgent;
   for (const v1::QueueTarget& target : publish.targets()) {
     parts.catch_up(QueueId{target.queue_id()});
@@ -525,6 +528,11 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
   confirm.set_not_leader(shard == nullptr);
   confirm.set_refused(shard != nullptr && parts.refuses_publishes() && !is_urgent);
   parts.output.confirm(peer, std::move(confirm));
+}
+
+void MemoryDataCenter::resume_publishes(PeerId peer, const v1::ShardPublish& publish) {
+  if (!is_urgent_publish(publish.producer_id(), publish.body_bytes()))
+    parts_->open().refusing.erase({peer, publish.shard()});
 }
 
 void MemoryDataCenter::on_consumer_command(PeerId peer, const v1::ConsumerCommand& command) {
@@ -571,11 +579,13 @@ void MemoryDataCenter::on_peer_held(PeerId peer, bool held) {
 }
 
 void MemoryDataCenter::on_peer_up(PeerId peer, const PeerIdentity& identity) {
+  if (identity.kind == v1::PEER_KIND_ROUTER) parts_->router_clocks.on_router_up(peer, identity.id);
   parts_->open().traffic.on_peer_up(peer, identity);
 }
 
 void MemoryDataCenter::on_peer_lost(PeerId peer, LinkEnding ending) {
   parts_->absence.on_peer_lost(peer);
+  parts_->router_clocks.on_peer_lost(peer, ending);
   parts_->open().traffic.on_peer_lost(peer, ending);
   parts_->open().subscriptions.on_peer_lost(peer);
   parts_->open().indexer.on_peer_lost(peer);
@@ -729,6 +739,10 @@ v1::NodeState MemoryDataCenter::state() const {
   state.set_publish_limit_bytes_per_second(disk.gc.publish_limit_bytes_per_second);
   state.set_quarantined(disk.quarantined);
   state.set_queues(parts.queues.size());
+  for (const auto& [id, shard] : parts.with_disk->shards.all()) {
+    state.set_cluster_time(
+        std::max(state.cluster_time(), shard->state.producers().newest_fence_epoch()));
+  }
   const QueueTotals totals = parts.queues.totals();
   state.set_ready(totals.ready);
   state.set_unacked(totals.unacked);

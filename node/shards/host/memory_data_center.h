@@ -138,6 +138,8 @@ class MemoryDataCenter {
   // ---- Peer requests. Input is untrusted; an invalid request gets an error reply.
 
   void on_publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies);
+  /// Carries out ShardPublish.resumes. Call it for a publish that is not passed to on_publish().
+  void resume_publishes(PeerId peer, const v1::ShardPublish& publish);
   void on_consumer_command(PeerId peer, const v1::ConsumerCommand& command);
   /// Called when a router has resubscribed its consumers, except those of `pending_shards`.
   void on_consumers_resumed(PeerId peer, std::span<const std::uint32_t> pending_shards = {});

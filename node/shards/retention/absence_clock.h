@@ -16,6 +16,9 @@ namespace segue::node {
 /// Without any router, the node itself is cut off and waits indefinitely. Reactor thread only.
 class AbsenceClock {
  public:
+  /// A router that was paused or restarted is back this long before its clients are.
+  static constexpr Duration kClientReconnectTime = std::chrono::seconds(5);
+
   /// `routers` is the number of routers in the cluster. One that is unreachable for
   /// `router_absence` is assumed to be dead.
   AbsenceClock(std::size_t routers, Duration router_absence)
@@ -47,9 +50,6 @@ class AbsenceClock {
   }
 
  private:
-  // A router that was paused or restarted is back before its clients are.
-  static constexpr Duration kClientReconnectTime = std::chrono::seconds(5);
-
   std::size_t routers_;
   const Duration router_absence_;
   std::set<PeerId> connected_;

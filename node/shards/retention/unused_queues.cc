@@ -5,35 +5,51 @@
 namespace segue::node {
 
 void UnusedQueues::touch(const Queue& queue) {
-  if (queue.settings.expires > Duration::zero()) {
-    set(queue.messages.id(), clock_.now() + queue.settings.expires);
-  } else if (!until_.empty()) {
-    forget(queue.messages.id());
-  }
+  const auto found = timers_.find(queue.messages.id());
+  restart(queue, found == timers_.end() ? "" : found->second.router);
 }
 
-void UnusedQueues::set(QueueId queue, TimePoint until) {
-  forget(queue);
-  until_[queue] = until;
-  order_.emplace(until, queue);
+void UnusedQueues::restart(const Queue& queue, std::string router) {
+  const QueueId id = queue.messages.id();
+  forget(id);
+  if (queue.settings.expires <= Duration::zero()) return;
+  const TimePoint until = now(router) + queue.settings.expires;
+  orders_[router].emplace(until, id);
+  timers_[id] = {std::move(router), until};
 }
 
 void UnusedQueues::forget(QueueId queue) {
-  const auto found = until_.find(queue);
-  if (found == until_.end()) return;
-  order_.erase({found->second, queue});
-  until_.erase(found);
+  const auto timer = timers_.extract(queue);
+  if (timer.empty()) return;
+  const auto order = orders_.find(timer.mapped().router);
+  order->second.erase({timer.mapped().until, queue});
+  if (order->second.empty()) orders_.erase(order);
+}
+
+TimePoint UnusedQueues::now(const std::string& router) const {
+  return router.empty() ? clock_.now() : router_clocks_.now(router);
+}
+
+Duration UnusedQueues::next_in(const std::string& router, const Order& order) const {
+  const Duration left = std::max(order.begin()->first - now(router), Duration::zero());
+  const bool is_stopped = router.empty() ? clock_.stopped() : router_clocks_.stopped(router);
+  return is_stopped && left > Duration::zero() ? Duration::max() : left;
 }
 
 Duration UnusedQueues::next_in() const {
-  if (order_.empty()) return Duration::max();
-  const Duration left = std::max(order_.begin()->first - clock_.now(), Duration::zero());
-  return clock_.stopped() && left > Duration::zero() ? Duration::max() : left;
+  Duration soonest = Duration::max();
+  for (const auto& [router, order] : orders_) soonest = std::min(soonest, next_in(router, order));
+  return soonest;
 }
 
 void UnusedQueues::end_iteration() {
-  for (int i = 0; i < AutoDelete::kMaxDeletionsAtOnce && next_in() == Duration::zero(); ++i) {
-    const QueueId id = order_.begin()->second;
+  const auto is_due = [this](const auto& entry) {
+    return next_in(entry.first, entry.second) == Duration::zero();
+  };
+  for (int i = 0; i < AutoDelete::kMaxDeletionsAtOnce; ++i) {
+    const auto due = std::ranges::find_if(orders_, is_due);
+    if (due == orders_.end()) return;
+    const QueueId id = due->second.begin()->second;
     forget(id);
     Queue* queue = queues_.find_queue(id);
     // The timer of a queue with consumers restarts when the last one leaves.

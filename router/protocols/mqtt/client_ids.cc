@@ -1,8 +1,9 @@
 #include "router/protocols/mqtt/client_ids.h"
 
 #include <algorithm>
+#include <set>
 
-#include "router/monitoring/router_peers.h"
+#include "router/catalog/connection_fences.h"
 
 namespace segue::router::mqtt {
 
@@ -13,52 +14,79 @@ constexpr int kClaimsPerAnnouncement = 2000;
 // dropped.
 constexpr std::size_t kMaxUnannouncedClaims = 20'000;
 
-}  // namespace
-
-bool displaces(const v1::ClientIdClaim& claim, const Client& client) {
-  return client.connected_us < claim.connected_us() &&
-         (claim.principal().empty() || claim.principal() == client.principal.key());
+v1::ClientIdClaim claim_of(const Client& client) {
+  v1::ClientIdClaim claim;
+  claim.set_vhost(client.vhost);
+  claim.set_client_id(client.id);
+  claim.set_epoch(client.fence->epoch());
+  claim.set_clean_start(client.clean_start);
+  if (client.scope == FenceScope::kOwnUser) claim.set_principal(client.principal.key());
+  return claim;
 }
 
-v1::ClientIdClaim ClientIds::claim(Holder& holder, const Session& session) {
-  const Client& client = holder.client();
-  v1::ClientIdClaim made;
-  made.set_vhost(client.vhost);
-  made.set_client_id(client.id);
-  made.set_connected_us(client.connected_us);
-  made.set_clean_start(client.clean_start);
-  const Rights rights = services_.core.rights_of(session);
-  const std::string queue = session_queue_name(client.id);
-  if (!rights.is_anonymous() && !(rights.may(client.vhost, Rights::Right::kRead, queue) &&
-                                  rights.may(client.vhost, Rights::Right::kConfigure, queue))) {
-    made.set_principal(client.principal.key());
-  }
-  // A provisional login may rest on a catalog that lacks the users that other routers know.
-  if (!session.provisional_login()) unannounced_.push_back(made);
-  if (unannounced_.size() > kMaxUnannouncedClaims) unannounced_.pop_front();
-  // At this router, the claim is the newest whatever the clock says.
-  made.set_connected_us(INT64_MAX);
-  on_claim(made);
+}  // namespace
+
+void ClientIds::claim(Holder& holder) {
+  v1::ClientIdClaim made = claim_of(holder.client());
+  displace(made);
   holders_.emplace(key_of(holder), &holder);
-  return made;
+  if (holder.awaits_routers()) announce(std::move(made));
+}
+
+void ClientIds::announce(v1::ClientIdClaim claim) {
+  unannounced_.push_back(std::move(claim));
+  if (unannounced_.size() > kMaxUnannouncedClaims) unannounced_.pop_front();
 }
 
 void ClientIds::release(Holder& holder) {
-  for (auto [entry, end] = holders_.equal_range(key_of(holder)); entry != end;) {
-    if (entry->second != &holder) entry->second->on_id_released();
-    entry = entry->second == &holder ? holders_.erase(entry) : std::next(entry);
-  }
+  const auto [first, end] = holders_.equal_range(key_of(holder));
+  holders_.erase(std::find_if(first, end, [&](const auto& one) { return one.second == &holder; }));
+  wake(key_of(holder));
+}
+
+void ClientIds::wake(const Key& key) {
+  for (auto [entry, end] = holders_.equal_range(key); entry != end; ++entry)
+    entry->second->on_id_released();
+  if (awaited_.empty()) return;
+  auto awaited = awaited_.extract({std::string(key.first), std::string(key.second)});
+  if (awaited && std::ssize(released_) < kClaimsPerAnnouncement)
+    released_.insert(std::move(awaited));
 }
 
 bool ClientIds::has_predecessor(const Holder& holder) const {
-  const auto [first, end] = holders_.equal_range(key_of(holder));
-  return std::any_of(first, end, [](const auto& entry) { return entry.second->is_displaced(); });
+  return must_wait(claim_of(holder.client()));
 }
 
-void ClientIds::on_claim(const v1::ClientIdClaim& claim) {
+bool ClientIds::must_wait(const v1::ClientIdClaim& claim) const {
+  const auto [first, end] = holders_.equal_range({claim.vhost(), claim.client_id()});
+  const auto is_displaced = [&](const auto& one) { return displaces(claim, one.second->client()); };
+  return std::any_of(first, end, is_displaced) || wills_.is_publishing(claim);
+}
+
+void ClientIds::displace(const v1::ClientIdClaim& claim) {
   for (auto [entry, end] = holders_.equal_range({claim.vhost(), claim.client_id()}); entry != end;
        ++entry) {
     if (displaces(claim, entry->second->client())) entry->second->displace(&claim);
+  }
+  wills_.on_claim(claim);
+}
+
+void ClientIds::on_claims(const v1::RouterQuery& query, v1::Reply& reply) {
+  std::uint32_t index = 0;
+  for (const v1::ClientIdClaim& claim : query.claims()) {
+    services_.fences.clock().observe(claim.epoch());
+    displace(claim);
+    if (must_wait(claim)) {
+      reply.add_waiting_claims(index);
+      awaited_.emplace(claim.vhost(), claim.client_id());
+    }
+    ++index;
+  }
+  for (const v1::ClientIdClaim& id : query.released()) {
+    for (auto [entry, end] = holders_.equal_range({id.vhost(), id.client_id()}); entry != end;
+         ++entry) {
+      if (entry->second->awaits_routers()) announce(claim_of(entry->second->client()));
+    }
   }
 }
 
@@ -66,16 +94,63 @@ void ClientIds::displace_all() {
   for (const auto& [key, holder] : holders_) holder->displace(nullptr);
 }
 
+// ---- announcements
+
+ClientIds::Holder* ClientIds::find_waiting(const v1::ClientIdClaim& claim) const {
+  for (auto [entry, end] = holders_.equal_range({claim.vhost(), claim.client_id()}); entry != end;
+       ++entry) {
+    Holder& holder = *entry->second;
+    if (holder.client().fence->epoch() == claim.epoch() && holder.awaits_routers()) return &holder;
+  }
+  return nullptr;
+}
+
 void ClientIds::on_tick() {
-  if (announcing_ || unannounced_.empty()) return;
+  std::set<Holder*> repeated;  // a claim can be listed several times
+  for (v1::ClientIdClaim& claim : std::exchange(to_repeat_, {})) {
+    Holder* const holder = find_waiting(claim);
+    if (holder != nullptr && repeated.insert(holder).second) announce(std::move(claim));
+  }
+}
+
+bool ClientIds::end_iteration() {
+  if (announcing_ || (unannounced_.empty() && released_.empty())) return false;
   v1::RouterQuery query;
+  for (const auto& [vhost, client_id] : std::exchange(released_, {})) {
+    v1::ClientIdClaim& id = *query.add_released();
+    id.set_vhost(vhost);
+    id.set_client_id(client_id);
+  }
   for (; !unannounced_.empty() && query.claims_size() < kClaimsPerAnnouncement;
        unannounced_.pop_front()) {
     *query.add_claims() = std::move(unannounced_.front());
   }
   announcing_ = true;
-  services_.peers.gather(std::move(query),
-                         [this](RouterPeers::Replies&, const v1::Reply&) { announcing_ = false; });
+  services_.peers.announce(query,
+                           [this, query](RouterPeers::Replies& replies, const v1::Reply& all) {
+                             announcing_ = false;
+                             on_replies(query, replies, !all.missing_routers().empty());
+                           });
+  return true;
+}
+
+void ClientIds::on_replies(const v1::RouterQuery& query, const RouterPeers::Replies& replies,
+                           bool is_missing_replies) {
+  std::set<std::uint32_t> waiting;
+  for (const auto& [router, reply] : replies)
+    waiting.insert(reply.waiting_claims().begin(), reply.waiting_claims().end());
+  const bool has_asked_all =
+      std::ranges::all_of(services_.catalog.state().routers().endpoints(), [&](const auto& router) {
+        return replies.contains(router.first) || router.first == services_.peers.router_id();
+      });
+  std::uint32_t index = 0;
+  for (const v1::ClientIdClaim& claim : query.claims()) {
+    if (waiting.contains(index++) || is_missing_replies) {
+      to_repeat_.push_back(claim);
+    } else if (Holder* const holder = find_waiting(claim)) {
+      holder->on_announced(has_asked_all ? Takeover::kComplete : Takeover::kRouterUnreachable);
+    }
+  }
 }
 
 }  // namespace segue::router::mqtt

@@ -2,46 +2,55 @@
 
 #include <deque>
 #include <map>
+#include <set>
+#include <string>
 #include <string_view>
 #include <utility>
 
-#include "router/protocols/mqtt/context.h"
+#include "router/monitoring/router_peers.h"
+#include "router/protocols/mqtt/wills.h"
 
 namespace segue::router::mqtt {
 
-/// Returns true if the connection that made the claim replaces that of `client`, whose id it has.
-bool displaces(const v1::ClientIdClaim& claim, const Client& client);
-
 /// Knows the client id of each connection of this router, and ends a connection when a newer one
-/// claims its id. Announces the claims to the other routers, in batches and without retries. A
-/// client with a session queue does not depend on that, because its consumer is displaced. Not
-/// thread-safe.
+/// claims its id. Announces the claims to the other routers in batches, and repeats each until its
+/// predecessors and their wills have finished there. Not thread-safe.
+///
+/// This only lets the predecessors finish first. The nodes' fences stop those that do not. See
+/// docs/design/mqtt.md.
 class ClientIds {
  public:
   class Holder {
    public:
     virtual ~Holder() = default;
-    /// The id and the virtual host must not change until release().
+    /// The id, the virtual host and the fence must not change until release().
     virtual const Client& client() const = 0;
-    /// Starts to close the connection. `claim` is null if the router is stopping.
+    /// Starts to close the connection. `claim` is null if the router is stopping. May be repeated.
     virtual void displace(const v1::ClientIdClaim* claim) = 0;
-    /// Returns true if displace() has been called.
-    virtual bool is_displaced() const = 0;
-    /// Reports that another holder of the same id is gone.
+    /// Returns true while the connection waits for on_announced().
+    virtual bool awaits_routers() const = 0;
+    /// Reports that no router which could be asked has a predecessor left.
+    virtual void on_announced(Takeover result) = 0;
+    /// Reports that has_predecessor() may have become false.
     virtual void on_id_released() = 0;
   };
 
   explicit ClientIds(Services& services) : services_(services) {}
 
-  /// Adds a connection whose login has ended, and displaces the earlier ones. Returns its claim.
-  v1::ClientIdClaim claim(Holder& holder, const Session& session);
+  Wills& wills() { return wills_; }
+
+  /// Adds a connection whose login has ended, and displaces the earlier ones.
+  void claim(Holder& holder);
   void release(Holder& holder);
-  /// Returns true while a displaced connection with the holder's id is still closing.
+  /// Returns true while this router has a connection that the holder displaces, or its will.
   bool has_predecessor(const Holder& holder) const;
-  /// Displaces the connections that a claim replaces.
-  void on_claim(const v1::ClientIdClaim& claim);
+  /// Displaces the connections that another router's claims replace, and adds the claims that must
+  /// wait to `reply`.
+  void on_claims(const v1::RouterQuery& query, v1::Reply& reply);
   void displace_all();
   void on_tick();
+  /// Announces the new claims and releases. Returns true if it did.
+  bool end_iteration();
   bool empty() const { return holders_.empty(); }
   std::size_t size() const { return holders_.size(); }
 
@@ -49,10 +58,26 @@ class ClientIds {
   using Key = std::pair<std::string_view, std::string_view>;  // the virtual host and the client id
 
   static Key key_of(const Holder& holder) { return {holder.client().vhost, holder.client().id}; }
+  void displace(const v1::ClientIdClaim& claim);
+  bool must_wait(const v1::ClientIdClaim& claim) const;
+  /// Tells the claims that may wait for it that a connection or a will with this id has finished.
+  void wake(const Key& key);
+  void announce(v1::ClientIdClaim claim);
+  /// Returns the connection that has made the claim, if it still waits for the other routers.
+  Holder* find_waiting(const v1::ClientIdClaim& claim) const;
+  void on_replies(const v1::RouterQuery& query, const RouterPeers::Replies& replies,
+                  bool is_missing_replies);
 
   Services& services_;
+  Wills wills_{services_, [this](const Client& client) { wake({client.vhost, client.id}); }};
   std::multimap<Key, Holder*> holders_;
   std::deque<v1::ClientIdClaim> unannounced_;
+  /// The claims that are repeated on the next tick, in case no release is announced for them.
+  std::deque<v1::ClientIdClaim> to_repeat_;
+  /// The ids for which this router has made a claim wait, and those of them that it has released
+  /// since its last announcement.
+  std::set<std::pair<std::string, std::string>> awaited_;
+  std::set<std::pair<std::string, std::string>> released_;
   bool announcing_ = false;
 };
 

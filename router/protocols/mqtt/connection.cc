@@ -6,6 +6,7 @@
 
 #include "common/rules/catalog_checks.h"
 #include "router/base/errors.h"
+#include "router/catalog/connection_fences.h"
 
 namespace segue::router::mqtt {
 
@@ -13,8 +14,14 @@ namespace {
 
 // The largest packet before the login, as in RabbitMQ.
 constexpr std::size_t kMaxConnectBytes = 64 << 10;
-// How long a connection waits for an earlier one with its client id that is slow to close.
-constexpr Duration kPredecessorWait = std::chrono::seconds(1);
+// How long a connection waits for the earlier ones with its client id, and for their wills.
+constexpr Duration kTakeoverWait = std::chrono::milliseconds(2500);
+// A displaced connection goes on reading until its client has been quiet for the first time, or for
+// at most the second.
+constexpr Duration kQuietTime = std::chrono::milliseconds(20);
+constexpr Duration kDisplacedInputTime = std::chrono::seconds(1);
+// A CONNECT that is younger than this counts as new. The kernel measures its age only coarsely.
+constexpr Duration kMinConnectAge = std::chrono::milliseconds(100);
 
 Outcome taken_over() {
   return {Reason::kSessionTakenOver, "another connection has the same client id"};
@@ -22,42 +29,49 @@ Outcome taken_over() {
 
 }  // namespace
 
-Connection::Connection(Services& services, ClientIds& client_ids, Wills& wills,
-                       const tcp::SocketEvent& opened, std::function<void()> on_work)
+Connection::Connection(Services& services, ClientIds& client_ids, const tcp::SocketEvent& opened,
+                       std::function<void()> on_work)
     : SessionConnection(kProfile, services, context_, context_.output, opened, std::move(on_work)),
       client_ids_(client_ids),
-      wills_(wills),
       context_(services, opened, *this),
-      record_(context_, [this](v1::MqttSessionRecord& record) {
-        publisher_.describe(record);
-        in_flight_.describe(record);
-        deliveries_.describe(record);
-      }) {}
+      record_(
+          context_,
+          [this](v1::MqttSessionRecord& record) {
+            publisher_.describe(record);
+            in_flight_.describe(record);
+            deliveries_.describe(record);
+          },
+          [this](const v1::MqttSessionRecord& late) { publisher_.restore(late); }) {}
 
 void Connection::resume() {
   const bool was_held = record_.holds_output();
   record_.poll();
   publisher_.poll();
   retained_.poll();
+  backlog_.poll();
+  queue_.poll();
   // Release the output now, because the next packet may hold it back again.
   if (was_held) context_.socket.flush();
   if (stage_ == Stage::kOpen || context_.failure || is_closing()) return;
   if (stage_ == Stage::kClaimingId) claim_client_id();
-  if (stage_ == Stage::kAwaitingPredecessor) open_session();
+  if (stage_ == Stage::kAwaitingRouters || stage_ == Stage::kAwaitingPredecessor)
+    await_predecessors();
 }
 
 void Connection::advance() {
   context_.batches.flush();
   subscriber_.advance();
   publisher_.poll();
+  if (displaced_deadline_) finish_displacement();
   const bool may_deliver = context_.accepted && context_.delivering && !context_.failure &&
-                           subscriber_.idle() && !record_.holds_input();
+                           !displaced_deadline_ && subscriber_.idle() && !record_.holds_input();
   if (may_deliver) {
     deliveries_.send();
     context_.awaits_output = deliveries_.output_is_full();
   }
   in_flight_.flush_settlements();
   record_.write();
+  if (context_.accepted && !is_closing()) pings_.poll(record_.holds_output());
 }
 
 std::uint64_t Connection::memory_bytes() const {
@@ -70,8 +84,12 @@ std::uint64_t Connection::memory_bytes() const {
 // ---- timers
 
 TimePoint Connection::next_deadline() const {
-  if (stage_ == Stage::kAwaitingPredecessor) return predecessor_deadline_;
-  return std::min(record_.next_timer(), retained_.next_timer());
+  if (stage_ == Stage::kAwaitingRouters || stage_ == Stage::kAwaitingPredecessor)
+    return takeover_deadline_;
+  if (displaced_deadline_.value_or(TimePoint::max()) != TimePoint::max())
+    return context_.services.time.now;  // finish_displacement() checks on each tick
+  return std::min({record_.next_timer(), retained_.next_timer(), backlog_.next_timer(),
+                   publisher_.next_timer(), pings_.next_timer()});
 }
 
 void Connection::on_silence() {
@@ -96,6 +114,8 @@ void Connection::on_session_closed(const v1::Close& close) {
       close.cause().reason() != Cause::NO_VHOST_ACCESS) {
     outcome.reason = Reason::kBadCredentials;
   }
+  // The will must not reach a new virtual host with the same name.
+  if (close.cause().reason() == Cause::VHOST_DELETED) will_.reset();
   context_.fail(std::move(outcome));
 }
 
@@ -146,28 +166,58 @@ Violation Connection::on_connect(const Packet& packet) {
 }
 
 void Connection::claim_client_id() {
-  const Session* const session = context_.link.session();
+  Session* const session = context_.link.session();
   if (session == nullptr) return;  // the connection is about to close
   // A client that has given up waiting may have a newer session at another router, which this
   // CONNECT must not end. The socket's next event shows whether more packets follow.
   if (context_.socket.input().unread().empty() && context_.socket.peer_has_closed()) return;
   if (const Status accepting = context_.services.core.check_accepting(); !accepting)
     return context_.fail({Reason::kServerUnavailable, accepting.message()});
-  context_.client.principal = session->principal();
-  context_.client.connected_us = context_.services.wall_us();
-  wills_.on_claim(client_ids_.claim(*this, *session));
+  Services& services = context_.services;
+  std::uint64_t epoch = services.fences.clock().next();
+  // A CONNECT that has waited through a pause of this router is older than those that the other
+  // routers have accepted meanwhile.
+  const Duration age =
+      services.time.recent_pause > Duration::zero() ? context_.socket.input_age() : Duration();
+  if (age >= kMinConnectAge)
+    epoch -= std::min<std::uint64_t>(epoch, age / std::chrono::microseconds(1));
+  set_identity(context_, *session, epoch);
+  // No other connection can have an id that this router has just made up.
+  stage_ = terms_.has_assigned_id ? Stage::kAwaitingPredecessor : Stage::kAwaitingRouters;
+  takeover_deadline_ = services.time.now + kTakeoverWait;
+  client_ids_.claim(*this);
+}
+
+void Connection::on_announced(Takeover result) {
+  context_.takeover = result;
   stage_ = Stage::kAwaitingPredecessor;
-  predecessor_deadline_ = context_.services.time.now + kPredecessorWait;
+  wake();
+}
+
+void Connection::await_predecessors() {
+  if (awaits_routers() || client_ids_.has_predecessor(*this)) {
+    if (context_.services.time.now < takeover_deadline_) return;
+    context_.takeover = Takeover::kTimedOut;
+  }
+  // From now on, the nodes refuse whatever the predecessors have left undone.
+  const bool may_have_predecessor = context_.takeover != Takeover::kComplete;
+  context_.services.fences.add(*client().fence, /*is_urgent=*/may_have_predecessor, [this] {
+    will_.reset();
+    context_.fail(taken_over());
+    wake();
+  });
+  open_session();
 }
 
 void Connection::open_session() {
-  if (client_ids_.has_predecessor(*this) && context_.services.time.now < predecessor_deadline_)
-    return;
   stage_ = Stage::kOpeningSession;
   // The record comes last, so that a connection that fails meanwhile cannot overwrite it.
-  const auto read_record = [this] {
-    record_.open(queue_.is_durable() ? queue_.id() : 0, queue_.is_resumed(),
-                 [this](const v1::MqttSessionRecord& record) { accept(record); });
+  const auto on_record = [this](const v1::MqttSessionRecord& record) {
+    if (record.retained_filters().empty()) return accept(record);
+    backlog_.measure([this, record] { accept(record); });
+  };
+  const auto read_record = [this, on_record] {
+    record_.open(queue_.is_durable() ? queue_.id() : 0, queue_.is_resumed(), on_record);
   };
   queue_.open([this, read_record](const Outcome& outcome) {
     if (is_error(outcome.reason)) return context_.fail(outcome);
@@ -177,13 +227,17 @@ void Connection::open_session() {
 
 void Connection::accept(const v1::MqttSessionRecord& record) {
   context_.output.accept(queue_.is_resumed(), accept_properties(context_, terms_));
+  context_.socket.flush();  // the packets that follow may hold the output back until a sync
   context_.accepted = true;
   stage_ = Stage::kOpen;
   set_heartbeats(Duration::zero(), std::chrono::milliseconds(1500 * terms_.keep_alive_seconds));
   publisher_.restore(record);
   in_flight_.restore(record);
-  for (const std::string& filter : record.retained_filters()) retained_.start(filter, nullptr);
+  for (const std::string& filter : record.retained_filters())
+    retained_.start(filter, backlog_.end(), nullptr);
   if (record.retained_filters_size() > 0) record_.save_later();
+  // Start now, because a predecessor may be changing the expiry of a client that never subscribes.
+  (void)queue_.await_earlier_changes();
 }
 
 // ---- input
@@ -207,6 +261,7 @@ Step Connection::read_frame() {
   if (packet) violation = on_packet(*packet, step);
   if (violation) context_.fail(*std::move(violation));
   if (step == Step::kDone) input.consume(packet->size);
+  last_packet_at_ = context_.services.time.now;
   return step;
 }
 
@@ -244,7 +299,7 @@ Violation Connection::on_packet(const Packet& packet, Step& step) {
     }
     case Type::kPingReq:
       if (!packet.body.empty()) return Outcome{Reason::kMalformedPacket, "a PINGREQ has a body"};
-      context_.output.ping_response();
+      pings_.on_request(record_.holds_output());
       return {};
     default:
       return Outcome{Reason::kProtocolError, fmt::format("a packet of type {} is not expected",
@@ -267,7 +322,6 @@ Violation Connection::on_disconnect(const Ack& packet) {
 // ---- closing
 
 void Connection::displace(const v1::ClientIdClaim* claim) {
-  displaced_ = true;
   wake();
   if (claim == nullptr) return context_.fail({Reason::kShuttingDown, "the router is stopping"});
   if (will_ != nullptr && std::min(will_->delay_seconds, client().session_expiry_seconds) > 0) {
@@ -275,9 +329,24 @@ void Connection::displace(const v1::ClientIdClaim* claim) {
     will_->delay_seconds = 0;
     if (!claim->clean_start()) will_.reset();
   }
-  // The last packets of a client that has already disconnected are still carried out.
-  const bool has_left = is_closing() || (context_.accepted && context_.socket.disconnected());
-  if (!has_left) context_.fail(taken_over());
+  // Some clients publish and disconnect without waiting for their CONNACK.
+  if (!context_.accepted && context_.socket.input().unread().empty())
+    return context_.fail(taken_over());
+  if (!displaced_deadline_) displaced_deadline_ = context_.services.time.now + kDisplacedInputTime;
+}
+
+void Connection::finish_displacement() {
+  // The last packets of a client that has already disconnected are carried out, however long that
+  // takes.
+  const BufferedSocket& client = context_.socket;
+  if (*displaced_deadline_ == TimePoint::max()) return;
+  if (is_closing() || client.disconnected() || client.peer_has_closed()) {
+    displaced_deadline_ = TimePoint::max();
+    return;
+  }
+  const TimePoint now = context_.services.time.now;
+  const bool is_quiet = client.input().unread().empty() && now >= last_packet_at_ + kQuietTime;
+  if (is_quiet || now >= *displaced_deadline_) context_.fail(taken_over());
 }
 
 bool Connection::is_idle() const {
@@ -293,11 +362,13 @@ bool Connection::is_idle() const {
 
 Step Connection::drain() {
   if (!is_storing_session_) {
-    if (!is_idle()) return Step::kRetryLater;
-    is_storing_session_ = true;
     const Reason reason = context_.failure ? context_.failure_outcome().reason : Reason::kSuccess;
     // A stopping router has no time for the catalog changes of all its clients.
-    if (reason != Reason::kSessionTakenOver && reason != Reason::kShuttingDown) queue_.close();
+    const bool closes_queue =
+        reason != Reason::kSessionTakenOver && reason != Reason::kShuttingDown;
+    if (!is_idle() || (closes_queue && queue_.awaits_earlier_changes())) return Step::kRetryLater;
+    is_storing_session_ = true;
+    if (closes_queue) queue_.close();
     if (context_.accepted) record_.save_now();
   }
   record_.write();
@@ -314,8 +385,10 @@ void Connection::write_close(const Status* error) {
 }
 
 void Connection::clear() {
-  if (context_.accepted && will_ != nullptr) wills_.add(client(), std::move(*will_));
-  if (stage_ > Stage::kClaimingId) client_ids_.release(*this);
+  if (stage_ <= Stage::kClaimingId) return;
+  if (context_.accepted && will_ != nullptr) client_ids_.wills().add(client(), std::move(*will_));
+  context_.services.fences.remove(*client().fence);
+  client_ids_.release(*this);
 }
 
 }  // namespace segue::router::mqtt

@@ -3,13 +3,14 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "router/protocols/mqtt/client_ids.h"
 #include "router/protocols/mqtt/deliveries.h"
 #include "router/protocols/mqtt/handshake.h"
+#include "router/protocols/mqtt/pings.h"
 #include "router/protocols/mqtt/publisher.h"
 #include "router/protocols/mqtt/subscriber.h"
-#include "router/protocols/mqtt/wills.h"
 
 namespace segue::router::mqtt {
 
@@ -17,8 +18,8 @@ namespace segue::router::mqtt {
 class Connection final : public SessionConnection, private ClientIds::Holder {
  public:
   /// See WireProtocol::accept().
-  Connection(Services& services, ClientIds& client_ids, Wills& wills,
-             const tcp::SocketEvent& opened, std::function<void()> on_work);
+  Connection(Services& services, ClientIds& client_ids, const tcp::SocketEvent& opened,
+             std::function<void()> on_work);
 
  private:
   /// The progress of the handshake.
@@ -26,7 +27,8 @@ class Connection final : public SessionConnection, private ClientIds::Holder {
     kAwaitingConnect,
     kLoggingIn,
     kClaimingId,
-    kAwaitingPredecessor,  // an earlier connection with the same client id is closing
+    kAwaitingRouters,      // they close the earlier connections with the same client id
+    kAwaitingPredecessor,  // such a connection of this router is closing
     kOpeningSession,
     kOpen,
   };
@@ -48,7 +50,8 @@ class Connection final : public SessionConnection, private ClientIds::Holder {
 
   const Client& client() const override { return context_.client; }
   void displace(const v1::ClientIdClaim* claim) override;
-  bool is_displaced() const override { return displaced_; }
+  bool awaits_routers() const override { return stage_ == Stage::kAwaitingRouters; }
+  void on_announced(Takeover result) override;
   void on_id_released() override { wake(); }
 
   /// Sets `step` to kRetryLater if the packet must be passed again after the pending request.
@@ -59,29 +62,37 @@ class Connection final : public SessionConnection, private ClientIds::Holder {
 
   // The steps after the login, in order.
   void claim_client_id();
+  void await_predecessors();
   void open_session();
   void accept(const v1::MqttSessionRecord& record);
 
+  /// Closes a displaced connection once it has handled the packets that its client has sent.
+  void finish_displacement();
   /// Returns true if no publish, request or settlement is under way.
   bool is_idle() const;
 
   ClientIds& client_ids_;
-  Wills& wills_;
   Context context_;
   SessionRecord record_;
   SessionQueue queue_{context_};
   SubscriptionTable subscriptions_;
-  RetainedReader retained_{context_};
+  RetainedReader retained_{context_, subscriptions_};
+  Backlog backlog_{context_, queue_};
   InFlight in_flight_{context_, record_};
-  Deliveries deliveries_{context_, {queue_, subscriptions_, retained_, in_flight_, record_}};
-  Subscriber subscriber_{context_, queue_, subscriptions_, retained_};
+  Deliveries deliveries_{context_,
+                         {queue_, subscriptions_, retained_, backlog_, in_flight_, record_}};
+  Subscriber subscriber_{context_, queue_, subscriptions_, retained_, backlog_};
   Publisher publisher_{context_, record_, subscriptions_};
+  Pings pings_{context_};
   Terms terms_;
   std::unique_ptr<Will> will_;
 
   Stage stage_ = Stage::kAwaitingConnect;
-  TimePoint predecessor_deadline_;
-  bool displaced_ = false;
+  TimePoint takeover_deadline_;
+  TimePoint last_packet_at_;  // when a packet, or a part of one, was last read
+  /// Set once a newer connection has the client id, to when this one stops reading packets at the
+  /// latest. max() if it reads them all.
+  std::optional<TimePoint> displaced_deadline_;
   bool is_storing_session_ = false;  // the last step of drain()
 };
 

@@ -4,9 +4,13 @@
 
 #include "common/names/mqtt_names.h"
 #include "router/base/errors.h"
-#include "router/monitoring/router_peers.h"
 
 namespace segue::router::mqtt {
+
+bool displaces(const v1::ClientIdClaim& claim, const Client& client) {
+  return client.fence->epoch() < claim.epoch() &&
+         (!claim.has_principal() || claim.principal() == client.principal.key());
+}
 
 std::string session_queue_name(std::string_view client_id) {
   return fmt::format("{}{}{}", kMqttSessionPrefix, client_id, kMqttSessionSuffix);
@@ -26,14 +30,13 @@ void Context::request(v1::Request message, OnReply on_reply) {
   auto finish = [this, next = std::move(on_reply)](const v1::Reply& reply,
                                                    const SharedBytes& body) {
     --pending_requests;
+    if (code_from_number(reply.error().code()) == Code::kStaleEpoch)
+      fail(outcome_of(reply.error()));
     if (!failure) next(reply, body);
   };
-  // A late retry could change the session of the client's next connection. So retry only while the
-  // client is connected, and only if this router cannot have missed a newer connection. Requests
-  // for a CONNECT are not retried, because a refused client reconnects by itself.
-  const auto may_send = [this, since = services.time.now](RequestQueue::Attempt attempt) {
-    return attempt == RequestQueue::Attempt::kFirst ||
-           (accepted && delivering && !services.peers.was_cut_off_since(since));
+  // Requests for a CONNECT are not retried, because a refused client reconnects by itself.
+  const auto may_send = [this](RequestQueue::Attempt attempt) {
+    return attempt == RequestQueue::Attempt::kFirst || (accepted && delivering);
   };
   requests.send(std::move(message), std::move(finish), may_send);
 }

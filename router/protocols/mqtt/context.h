@@ -2,9 +2,12 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
+#include <memory>
 #include <optional>
 #include <string>
 
+#include "router/protocols/mqtt/fence.h"
 #include "router/protocols/mqtt/messages.h"
 #include "router/protocols/mqtt/packet_writer.h"
 #include "router/wire/session_connection.h"
@@ -29,19 +32,21 @@ struct Discards {
   std::uint64_t too_large = 0;
   std::uint64_t expired = 0;
   std::uint64_t failed_wills = 0;
+  std::uint64_t no_space = 0;
 };
 
 /// The objects that all connections of a router share.
 struct Services : WireServices {
   explicit Services(const WireServices& router) : WireServices(router) {}
 
-  /// Returns the Unix time in microseconds.
-  std::function<std::int64_t()> wall_us = [this] { return time.wall_ms * 1000; };
   DeliveryConverter deliveries{config.mqtt.exchange};
   /// The header of the publish that is being converted, and its serialized form.
   v1::MessageHeader header;
   std::string serialized_header;
   Discards discards;
+  /// The newest retained copy that awaits its outcome, by virtual host and topic. Only its message
+  /// may be repeated, or the topic's value would go back. See MessageSender.
+  std::map<std::string, const void*> newest_copies;
 };
 
 /// The client's identity, from its CONNECT packet and its login.
@@ -49,13 +54,24 @@ struct Client {
   std::string id;
   std::string vhost;
   Principal principal;
-  /// When the login ended, in Unix microseconds.
-  std::int64_t connected_us = 0;
+  /// Orders this connection among the others with its id. Null until the login has ended.
+  std::shared_ptr<const v1::Fence> fence;
+  FenceScope scope = FenceScope::kOwnUser;
   bool clean_start = false;
   /// How long the session outlasts the connection. A session with a nonzero expiry is "kept".
   std::uint32_t session_expiry_seconds = 0;
   std::uint16_t receive_maximum = UINT16_MAX;
   std::uint16_t topic_alias_maximum = 0;
+};
+
+/// Returns true if the connection that made the claim replaces that of `client`, whose id it has.
+bool displaces(const v1::ClientIdClaim& claim, const Client& client);
+
+/// How the wait for the earlier connections with a client id has ended.
+enum class Takeover {
+  kComplete,
+  kRouterUnreachable,  // they have finished, unless they are at a router that could not be asked
+  kTimedOut,
 };
 
 /// Returns the name of the queue that stores a client's session.
@@ -85,6 +101,7 @@ struct Context : WireContext {
   Client client;
   PacketWriter output;
   bool accepted = false;  // true from the successful CONNACK on
+  Takeover takeover = Takeover::kComplete;
   std::uint32_t pending_requests = 0;
 
  private:

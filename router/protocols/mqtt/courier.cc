@@ -1,5 +1,6 @@
 #include "router/protocols/mqtt/courier.h"
 
+#include "common/names/mqtt_names.h"
 #include "router/base/errors.h"
 
 namespace segue::router::mqtt {
@@ -22,22 +23,16 @@ Courier::Courier(Services& services, Job job, std::function<void()> on_work)
   identity.max_header_bytes = services_.config.limits.max_frame_bytes / 2;
   link_.open_as(std::move(identity), job_.client.principal);
   if (link_.session() == nullptr) return;  // poll() reports why
-  link_.session()->set_producer(job_.producer_id, job_.producer_epoch);
-  if (job_.keeps_earlier) batches_.keep_from(0);
-  if (!job_.unless_connected) {
-    declare();
-    return;
-  }
-  v1::Request request;
-  request.mutable_queue_status()->set_name(session_queue_name(job_.client.id));
-  link_.request(request, [this](const v1::Reply& reply, const SharedBytes&) {
-    if (reply.queue_status_ok().queue().consumers() == 0) return declare();
-    outcome_.emplace();
-  });
+  // The identities that earlier versions have stored have no fence, and epochs from a wall clock.
+  const std::uint64_t epoch = is_fenced(job_.producer_id) ? job_.client.fence->epoch() : UINT64_MAX;
+  link_.session()->ledger()->set_producer(job_.producer_id, epoch);
+  if (job_.is_resend) batches_.keep_from(0);
+  declare();
 }
 
 void Courier::declare() {
-  const std::string& queue = job_.headers.back().direct_queue();
+  const bool is_retained = job_.header.properties().mqtt().retain();
+  const std::string queue = is_retained ? kMqttRetainedQueue : job_.header.direct_queue();
   if (queue.empty() || services_.catalog.state().find_queue(job_.client.vhost, queue) != nullptr)
     return publish();
   if (!link_.can_request()) return;  // the session has ended
@@ -50,14 +45,14 @@ void Courier::declare() {
 
 void Courier::publish() {
   if (link_.session() == nullptr) return;
-  // The copy for an internal queue needs no permission, so it depends on that of the first message.
-  if (const auto error = services_.core.check_publish(*link_.session(), job_.headers.front())) {
+  // The retained copy needs no permission, so it depends on that of the message itself.
+  if (const auto error = services_.core.check_publish(*link_.session(), job_.header)) {
     outcome_ = outcome_of(*error);
     return wake();
   }
-  std::uint64_t number = 0;
-  for (const v1::MessageHeader& header : job_.headers)
-    batches_.add(ChannelNumber{}, ++number, header.SerializeAsString(), job_.body, true);
+  sender_.send(job_.header, job_.topic, job_.body, /*needs_sync=*/true);
+  // A repetition would take the sequence number of another message.
+  if (job_.is_resend) sender_.suppress_repeats();
   batches_.flush();
 }
 
@@ -68,12 +63,11 @@ const std::optional<Outcome>& Courier::poll() {
       if (event.frame.has_close()) outcome_ = outcome_of(event.frame.close());
       if (event.frame.has_reply()) link_.on_reply(*event.frame.mutable_reply(), event.bodies);
       if (!event.frame.has_confirm()) continue;
-      batches_.on_confirm(event.frame.confirm(),
-                          [this](ChannelNumber, NumberRange, const v1::Error* error) {
-                            if (error != nullptr) outcome_ = outcome_of(*error);
-                          });
+      sender_.on_confirm(event.frame.confirm(), [this](NumberRange, const v1::Error* error) {
+        if (error != nullptr) refusal_ = outcome_of(*error);
+      });
       batches_.flush();
-      if (!outcome_ && batches_.empty()) outcome_.emplace();
+      if (batches_.empty()) outcome_ = refusal_;
     }
   }
   return outcome_;

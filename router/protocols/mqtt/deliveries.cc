@@ -15,6 +15,7 @@ constexpr std::int64_t kExpiryToleranceMs = 250;
 }  // namespace
 
 void Deliveries::add(DeliveredBatch batch) {
+  if (batch.consumer() == parts_.queue.consumer()) parts_.backlog.on_received(batch);
   held_bytes_ += batch.memory_bytes();
   held_.push_back({std::move(batch)});
 }
@@ -32,19 +33,50 @@ bool Deliveries::output_is_full() const {
 
 void Deliveries::send() {
   if (parts_.in_flight.retained_count() == 0) retained_filters_.clear();
-  while (RetainedReader::Scan* const scan = parts_.retained.current()) {
-    if (send_retained(*scan) == Step::kRetryLater) return;
-  }
-  if (parts_.retained.holds_live_messages()) return;
+  const Step step = send_scans();
+  // If a scan takes long, the next connection must be able to repeat it after a crash.
+  if (!parts_.retained.scans().empty()) parts_.record.save_later();
+  if (step == Step::kRetryLater || parts_.retained.holds_live_messages()) return;
   if (!held_.empty()) parts_.retained.on_overtaken();
   for (; !held_.empty(); release_first()) {
     if (send_batch(held_.front()) == Step::kRetryLater) return;
   }
 }
 
+Step Deliveries::send_scans() {
+  RetainedReader& retained = parts_.retained;
+  while (!retained.scans().empty()) {
+    if (send_backlog(retained.scans().front().backlog_end) == Step::kRetryLater)
+      return Step::kRetryLater;
+    RetainedReader::Scan* const scan = retained.current();
+    if (scan == nullptr) break;
+    if (parts_.backlog.precedes(scan->backlog_end)) continue;  // an earlier scan has just ended
+    if (send_retained(*scan) == Step::kRetryLater) return Step::kRetryLater;
+  }
+  return Step::kDone;
+}
+
+Step Deliveries::send_backlog(std::uint64_t mark) {
+  Backlog& backlog = parts_.backlog;
+  while (backlog.precedes(mark)) {
+    if (held_.empty()) {
+      backlog.await();
+      return Step::kRetryLater;
+    }
+    const Step step = send_batch(held_.front(), mark);
+    if (backlog.take_gap()) parts_.retained.on_overtaken();
+    if (step == Step::kDone) {
+      release_first();
+    } else if (backlog.precedes(mark)) {
+      return step;
+    }
+  }
+  return Step::kDone;
+}
+
 Step Deliveries::send_retained(RetainedReader::Scan& scan) {
   const Subscription* const subscription = parts_.subscriptions.find(scan.filter);
-  if (subscription == nullptr) scan = {.filter = scan.filter, .more = false};
+  if (subscription == nullptr) scan = {.filter = scan.filter, .backlog_end = 0, .more = false};
   for (; scan.has_message(); ++scan.next) {
     if (context_.must_yield()) return Step::kRetryLater;
     const Message& message = convert(scan.page->header(scan.next));
@@ -60,16 +92,18 @@ Step Deliveries::send_retained(RetainedReader::Scan& scan) {
   return Step::kDone;
 }
 
-Step Deliveries::send_batch(Held& held) {
+Step Deliveries::send_batch(Held& held, std::optional<std::uint64_t> until) {
   const Subscription* const shared = held.batch.consumer() == parts_.queue.consumer()
                                          ? nullptr
                                          : parts_.subscriptions.find(held.batch.consumer());
   if (shared == nullptr && held.batch.consumer() != parts_.queue.consumer())
     return Step::kDone;  // it has ended
   const std::uint64_t start = context_.output.offset();
-  while (held.next < held.batch.count() && !context_.must_yield() &&
-         send_message(held, shared) == Step::kDone)
-    ++held.next;
+  for (; held.next < held.batch.count() && !context_.must_yield(); ++held.next) {
+    if (until && !parts_.backlog.precedes(*until)) break;
+    if (send_message(held, shared) == Step::kRetryLater) break;
+    if (shared == nullptr) parts_.backlog.on_sent();
+  }
   if (const std::uint64_t end = context_.output.offset(); end > start)
     context_.link.on_delivered(held.batch.consumer(), held.batch.tag(held.next - 1),
                                {start, end - 1});
@@ -81,10 +115,8 @@ Step Deliveries::send_message(const Held& held, const Subscription* shared) {
   if (shared == nullptr) source.position = held.batch.offset(held.next);
   // For a member of a shared subscription, a redelivery is a new message with a new packet id.
   const bool redelivered = source.position && held.batch.redelivered(held.next);
-  // A transient queue that has lost its messages gives their positions to new ones.
-  const InFlight::Repeat repeat = source.position && (redelivered || parts_.queue.is_durable())
-                                      ? parts_.in_flight.find_repeat(source)
-                                      : InFlight::Repeat::kNo;
+  const InFlight::Repeat repeat =
+      source.position ? parts_.in_flight.find_repeat(source) : InFlight::Repeat::kNo;
   if (repeat == InFlight::Repeat::kHandled) return Step::kDone;
 
   const Message& message = convert(held.batch.messages().header(held.next));
@@ -102,11 +134,15 @@ Step Deliveries::send_message(const Held& held, const Subscription* shared) {
     settle(source, v1::OUTCOME_ACK);
     return Step::kDone;
   }
+  if (match.read_at < message.repeats_since) {
+    settle(source, v1::OUTCOME_ACK);  // the client has the original, and no older value after it
+    return Step::kDone;
+  }
+  const bool retain = message.repeats_since != 0 || (message.retain && match.retain_as_published);
   const bool resends = repeat == InFlight::Repeat::kResend;
   const std::uint8_t qos = resends ? 2 : std::min(message.qos, match.qos);
-  return write({message, held.batch.messages().body(held.next), source, qos,
-                message.retain && match.retain_as_published, resends || (qos == 1 && redelivered),
-                match.id_properties});
+  return write({message, held.batch.messages().body(held.next), source, qos, retain,
+                resends || (qos == 1 && redelivered), match.id_properties});
 }
 
 Step Deliveries::write(const Outgoing& outgoing) {

@@ -3,9 +3,11 @@
 #include <cstdint>
 #include <list>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 
+#include "router/protocols/mqtt/backlog.h"
 #include "router/protocols/mqtt/in_flight.h"
 #include "router/protocols/mqtt/retained_reader.h"
 #include "router/protocols/mqtt/session_queue.h"
@@ -23,6 +25,7 @@ class Deliveries {
     const SessionQueue& queue;
     SubscriptionTable& subscriptions;
     RetainedReader& retained;
+    Backlog& backlog;
     InFlight& in_flight;
     SessionRecord& record;
   };
@@ -58,8 +61,12 @@ class Deliveries {
   /// Converts a header, and charges the work to the connection's turn.
   const Message& convert(std::string_view header);
   /// These return kRetryLater if a message must wait.
+  Step send_scans();
+  /// Sends the deliveries that precede a Backlog mark.
+  Step send_backlog(std::uint64_t mark);
   Step send_retained(RetainedReader::Scan& scan);
-  Step send_batch(Held& held);
+  /// Stops at the Backlog mark `until`, if there is one.
+  Step send_batch(Held& held, std::optional<std::uint64_t> until = {});
   Step send_message(const Held& held, const Subscription* shared);
   Step write(const Outgoing& outgoing);
   /// Returns the packet with a topic alias, if the client accepts one and the packet still fits.

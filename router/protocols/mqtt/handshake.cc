@@ -48,6 +48,23 @@ Violation read_client(const Connect& connect, const MqttConfig& config, Client& 
   return {};
 }
 
+void set_identity(Context& context, Session& session, std::uint64_t epoch) {
+  Client& client = context.client;
+  client.principal = session.principal();
+  const Rights rights = context.services.core.rights_of(session);
+  const std::string queue = session_queue_name(client.id);
+  const bool owns_session =
+      rights.is_anonymous() || (rights.may(client.vhost, Rights::Right::kRead, queue) &&
+                                rights.may(client.vhost, Rights::Right::kConfigure, queue));
+  // A provisional login may rest on a catalog that lacks the users that other routers know.
+  client.scope =
+      owns_session && !session.provisional_login() ? FenceScope::kAllUsers : FenceScope::kOwnUser;
+  client.fence = std::make_shared<const v1::Fence>(
+      make_fence({client.vhost, client.id, client.principal.key(), client.scope}, epoch));
+  session.set_fence(client.fence);
+  session.ledger()->set_producer(producer_id(*client.fence, FencedProducer::kMessages), epoch);
+}
+
 std::string accept_properties(const Context& context, const Terms& terms) {
   const Client& client = context.client;
   const std::uint64_t max_bytes = context.services.config.limits.max_message_bytes;

@@ -25,6 +25,10 @@ std::uint32_t granted_expiry(const MqttConfig& config, std::uint32_t seconds);
 Violation read_client(const Connect& connect, const MqttConfig& config, Client& client,
                       Terms& terms);
 
+/// Completes `context.client` once its login has ended, and gives the session its fence. Requires
+/// that the session has not published.
+void set_identity(Context& context, Session& session, std::uint64_t epoch);
+
 /// Returns the properties of a successful CONNACK, in wire format.
 std::string accept_properties(const Context& context, const Terms& terms);
 

@@ -230,6 +230,7 @@ const Message& DeliveryConverter::convert(std::string_view serialized) {
       static_cast<std::uint8_t>(message_.from_mqtt ? std::min(exact.qos(), 2u) : amqp_qos);
   message_.retain = exact.retain();
   message_.client_id = exact.client_id();
+  message_.repeats_since = exact.repeats_since();
   // Dead-lettering removes the expiration, and a dead letter must not expire a second time.
   message_.expires_ms = properties.expiration().empty() ? 0 : exact.expires_ms();
   message_.properties.clear();

@@ -37,6 +37,7 @@ struct Message {
   bool retain = false;
   std::string client_id;  // see v1::MqttProperties
   std::int64_t expires_ms = 0;
+  std::uint64_t repeats_since = 0;  // see v1::MqttProperties
   /// In wire format. Excludes the Message Expiry Interval if `expires_ms` is set.
   std::string properties;
 };

@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <bitset>
+#include <charconv>
 
 #include "common/base/utf8.h"
+#include "common/proto_helpers/error_cause.h"
 #include "router/protocols/mqtt/topics.h"
 #include "router/wire/big_endian.h"
 
@@ -212,7 +214,19 @@ void read_options(PacketReader& reader, Version version, Subscribe::Entry& entry
 }  // namespace
 
 Outcome outcome_of(const v1::Error& error) {
+  const Cause& cause = error.cause();
+  if (cause.reason() == Cause::CONSUMER_DISPLACED) return {Reason::kSessionTakenOver, error.text()};
+  if (cause.reason() == Cause::VHOST_FULL)
+    return {Reason::kQuotaExceeded, error.text(), Outcome::Full::kVhost};
+  if (cause.reason() == Cause::DISK_FULL && cause.arguments_size() == 1) {
+    ShardId shard;
+    const std::string& number = cause.arguments(0);
+    std::from_chars(number.data(), number.data() + number.size(), shard.value);
+    return {Reason::kServerUnavailable, error.text(), Outcome::Full::kDisk, shard};
+  }
   switch (code_from_number(error.code())) {
+    case Code::kStaleEpoch:
+      return {Reason::kSessionTakenOver, error.text()};
     case Code::kAccessRefused:
       return {Reason::kNotAuthorized, error.text()};
     case Code::kQueueFull:
@@ -286,6 +300,15 @@ Violation peek_packet(InputBuffer& input, Version version, std::size_t max_bytes
   if (const auto bytes = input.peek(size))
     packet = Packet{type, flags, bytes->substr(header->size()), size};
   return {};
+}
+
+std::size_t packet_size(std::string_view bytes) {
+  std::size_t length = 0;
+  for (std::size_t i = 1; i < bytes.size() && i <= kMaxVariableIntegerBytes; ++i) {
+    length |= static_cast<std::size_t>(bytes[i] & 0x7F) << 7 * (i - 1);
+    if ((bytes[i] & 0x80) == 0) return 1 + i + length;
+  }
+  return 0;
 }
 
 Violation parse(const Packet& packet, Connect& connect) {

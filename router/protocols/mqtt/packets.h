@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/base/ids.h"
 #include "router/wire/buffered_socket.h"
 
 namespace segue::router::mqtt {
@@ -74,8 +75,13 @@ inline bool is_temporary(Reason reason) {
 
 /// A reason code, and an explanation for the client and the log.
 struct Outcome {
+  /// What has no space left, if that is the cause.
+  enum class Full : std::uint8_t { kNothing, kDisk, kVhost };
+
   Reason reason = Reason::kSuccess;
   std::string text = {};
+  Full full = Full::kNothing;
+  ShardId shard = {};  // for kDisk, a shard on that disk
 };
 
 /// Translates an error of the session core. kServerUnavailable means that a retry may succeed, and
@@ -196,6 +202,9 @@ using Violation = std::optional<Outcome>;
 /// Sets `packet` if all of the next packet has arrived. Does not consume it.
 Violation peek_packet(InputBuffer& input, Version version, std::size_t max_bytes,
                       std::optional<Packet>& packet);
+/// Returns the size of the packet at the start of `bytes`, or 0 if its fixed header is incomplete
+/// or malformed.
+std::size_t packet_size(std::string_view bytes);
 
 /// Each parses untrusted input, and checks all rules that do not depend on earlier packets.
 Violation parse(const Packet& packet, Connect& connect);

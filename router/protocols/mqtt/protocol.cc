@@ -11,6 +11,7 @@ void Protocol::add_metrics(metrics::Report& report) const {
       .add(discards.no_local, {{"reason", "no_local"}})
       .add(discards.too_large, {{"reason", "too_large"}})
       .add(discards.expired, {{"reason", "expired"}})
+      .add(discards.no_space, {{"reason", "no_space"}})
       .add(discards.failed_wills, {{"reason", "failed_will"}});
 }
 

@@ -1,10 +1,17 @@
 #include "router/protocols/mqtt/publisher.h"
 
 #include "common/names/mqtt_names.h"
+#include "router/catalog/connection_fences.h"
 #include "router/protocols/mqtt/topics.h"
 #include "router/rabbitmq/rules.h"
 
 namespace segue::router::mqtt {
+
+namespace {
+
+constexpr Duration kSpaceCheckInterval = std::chrono::milliseconds(500);
+
+}  // namespace
 
 void Publisher::restore(const v1::MqttSessionRecord& record) {
   for (const Unreleased& message : record.inbound())
@@ -18,7 +25,7 @@ void Publisher::describe(v1::MqttSessionRecord& record) const {
 std::uint64_t Publisher::memory_bytes() const {
   constexpr std::uint64_t kEntryBytes = 160;
   return (replies_.size() + errors_.size() + unreleased_.size()) * kEntryBytes +
-         topic_aliases_.size() * kMaxTopicBytes;
+         topic_aliases_.size() * kMaxTopicBytes + sender_.memory_bytes();
 }
 
 // ---- packets
@@ -43,9 +50,14 @@ Step Publisher::publish(Publish& packet) {
     context_.fail(*violation);
     return Step::kDone;
   }
+  if (shortage_ != nullptr && packet.qos > 0) return Step::kDone;  // the client resends it
+  if (packet.qos == 2 && !unreleased_.contains(packet.packet_id) &&
+      record_.await_fence() == Step::kRetryLater) {
+    return Step::kRetryLater;
+  }
   Reply reply{packet.qos == 1 ? Type::kPubAck : Type::kPubRec, packet.packet_id};
   const auto known = packet.qos == 2 ? unreleased_.find(packet.packet_id) : unreleased_.end();
-  const std::string& producer = session->identity().producer_id;
+  const std::string& producer = session->ledger()->options().producer_id;
   if (known != unreleased_.end() &&
       (known->second.seq() == 0 || known->second.producer_id() == producer)) {
     reply.is_repeat = known->second.seq() != 0;
@@ -67,15 +79,8 @@ Step Publisher::publish(Publish& packet) {
   } else if (known != unreleased_.end()) {
     resend(packet, known->second);
   } else {
-    if (packet.qos == 2) {
-      // This comes first, because it keeps the message from being sent before the record is saved.
-      record_.require_save();
-      Unreleased& added = unreleased_[packet.packet_id];
-      added.set_packet_id(packet.packet_id);
-      added.set_producer_id(producer);
-      added.set_seq(last_seq_ + 1);
-    }
-    reply.seqs = send(packet);
+    if (packet.qos == 2) add_unreleased(packet, producer);
+    reply.seqs = sender_.send(header, packet.topic, packet.payload, /*needs_sync=*/packet.qos > 0);
     if (packet.qos > 0) unanswered_.add(reply.seqs);
   }
   if (packet.qos > 0) replies_.push_back(std::move(reply));
@@ -106,29 +111,38 @@ Step Publisher::check(const Publish& packet, const Session& session, Outcome& re
   return Step::kRetryLater;
 }
 
-NumberRange Publisher::send(const Publish& packet) {
-  Services& services = context_.services;
-  const auto add = [&](const v1::MessageHeader& header) {
-    header.SerializeToString(&services.serialized_header);
-    context_.batches.add(ChannelNumber{}, ++last_seq_, services.serialized_header, packet.payload,
-                         /*needs_sync=*/packet.qos > 0);
-  };
-  const std::uint64_t first = last_seq_ + 1;
-  add(services.header);
-  if (packet.retain) add(retained_header(services.header, packet.topic, !packet.payload.empty()));
-  return {first, last_seq_};
+void Publisher::add_unreleased(const Publish& packet, const std::string& producer) {
+  // This keeps the message from being sent before the record is saved.
+  record_.require_save();
+  Unreleased& added = unreleased_[packet.packet_id];
+  added.set_packet_id(packet.packet_id);
+  added.set_producer_id(producer);
+  added.set_seq(sender_.next_seq());
+  if (packet.retain) added.set_retained_at(context_.services.fences.clock().now());
 }
 
 void Publisher::resend(const Publish& packet, const Unreleased& original) {
-  // The highest epoch is accepted whatever the clocks of the two routers are.
-  Courier::Job job{context_.client, original.producer_id(), UINT64_MAX, original.seq()};
-  job.keeps_earlier = true;
-  const v1::MessageHeader& header = job.headers.emplace_back(context_.services.header);
-  if (packet.retain)
-    job.headers.push_back(retained_header(header, packet.topic, !packet.payload.empty()));
+  Courier::Job job{context_.client, original.producer_id(), original.seq(), /*is_resend=*/true};
+  job.header = context_.services.header;
+  job.topic = packet.topic;
   job.body = packet.payload;
   resend_ = std::make_unique<Courier>(context_.services, std::move(job),
                                       [this] { context_.owner.wake(); });
+}
+
+void Publisher::finish_resend() {
+  const std::unique_ptr<Courier> courier = std::move(resend_);
+  Reply& reply = replies_.back();
+  reply.outcome = *courier->poll();
+  // The earlier connection may have sent the message without its copy, which is stored only now.
+  const Courier::Job& job = courier->job();
+  const auto original = unreleased_.find(reply.packet_id);
+  const std::uint64_t since = original == unreleased_.end() ? 0 : original->second.retained_at();
+  if (since == 0 || !job.header.properties().mqtt().retain() || is_error(reply.outcome.reason))
+    return;
+  reply.seqs.last = sender_.next_seq();
+  unanswered_.add({reply.seqs.last, reply.seqs.last});
+  sender_.repeat(job.header, job.body, since, /*report_as=*/reply.seqs.last);
 }
 
 void Publisher::release(std::uint16_t packet_id) {
@@ -151,11 +165,11 @@ void Publisher::on_confirm(const v1::Confirm& confirm) {
       }
     }
   }
-  context_.batches.on_confirm(confirm,
-                              [this](ChannelNumber, NumberRange seqs, const v1::Error* error) {
-                                if (error != nullptr) on_error(seqs, *error);
-                                unanswered_.remove(seqs);
-                              });
+  sender_.on_confirm(confirm, [this](NumberRange seqs, const v1::Error* error) {
+    if (error != nullptr) on_error(seqs, *error);
+    unanswered_.remove(seqs);
+    if (!counted_.empty()) counted_.remove(seqs);
+  });
   // An error must take effect before the next batch tells the shards to forget its message.
   poll();
 }
@@ -165,6 +179,10 @@ void Publisher::on_error(NumberRange seqs, const v1::Error& error) {
   for (std::uint64_t seq = seqs.first; seq <= seqs.last; ++seq) {
     if (unanswered_.contains(seq)) {
       errors_.emplace(seq, outcome);
+    } else if (outcome->full != Outcome::Full::kNothing) {
+      // A retained message counts once, whether its copy, the message itself or both are refused.
+      if (!counted_.contains(seq)) ++context_.services.discards.no_space;
+      if (sender_.is_copy(seq)) counted_.add({seq + 1, seq + 1});
     } else if (!rabbitmq::may_drop_silently(error)) {
       context_.fail(*outcome);  // QoS 0 has no other way to report an error
     }
@@ -172,17 +190,17 @@ void Publisher::on_error(NumberRange seqs, const v1::Error& error) {
 }
 
 void Publisher::poll() {
-  if (resend_ != nullptr && resend_->poll())
-    replies_.back().outcome = *std::exchange(resend_, nullptr)->poll();
+  if (context_.services.time.now >= next_timer()) check_space();
+  if (resend_ != nullptr && resend_->poll()) finish_resend();
   for (; replies_.size() > (resend_ == nullptr ? 0 : 1); replies_.pop_front()) {
     Reply& reply = replies_.front();
     if (!unanswered_.empty() && unanswered_.front().first <= reply.seqs.last) return;
-    if (unroutable_.contains(reply.seqs.first))
+    if (reply.seqs.first != 0 && unroutable_.contains(reply.seqs.last))
       reply.outcome.reason = Reason::kNoMatchingSubscribers;
     unroutable_.remove_below(reply.seqs.last + 1);
     while (!errors_.empty() && errors_.begin()->first <= reply.seqs.last)
       reply.outcome = *errors_.extract(errors_.begin()).mapped();
-    if (!stopped_) write(reply);
+    if (!stopped_ || reply.type == Type::kPubComp) write(reply);
   }
 }
 
@@ -192,26 +210,51 @@ void Publisher::write(Reply& reply) {
   if (reply.is_repeat && message == unreleased_.end())
     reply.outcome = {Reason::kUnspecifiedError, "the first copy of the message was refused"};
   const bool failed = reply.type != Type::kPubComp && is_error(reply.outcome.reason);
-  const bool may_be_stored = is_temporary(reply.outcome.reason);
+  if (failed && (is_temporary(reply.outcome.reason) || context_.output.version() != Version::k5))
+    return leave_unacknowledged(reply);
   // A client that sends PUBREL too early may already have given the id to another message.
-  if (message != unreleased_.end() && !may_be_stored && !reply.is_repeat &&
+  if (message != unreleased_.end() && !reply.is_repeat &&
       (reply.seqs.first == 0 || reply.seqs.first == message->second.seq())) {
     if (failed) {
-      // A resend must be a new message, because the shards would repeat their refusal.
+      // The error ends the exchange, so the client may use the id for a new message.
       unreleased_.erase(message);
       record_.require_save();
     } else {
       message->second.clear_producer_id();
       message->second.clear_seq();
+      message->second.clear_retained_at();
       record_.save_later();
     }
   }
-  if (!failed || (!may_be_stored && context_.output.version() == Version::k5))
-    return context_.output.ack(reply.type, reply.packet_id, reply.outcome);
-  // The client resends its unacknowledged messages after it has reconnected.
+  context_.output.ack(reply.type, reply.packet_id, reply.outcome);
+}
+
+void Publisher::leave_unacknowledged(const Reply& reply) {
+  // The client resends its unacknowledged messages after it has reconnected. A QoS 2 message keeps
+  // its identity, so the queues that have it already do not get it again.
   stopped_ = true;
-  context_.batches.keep_from(reply.seqs.first);
-  context_.fail(reply.outcome);
+  if (!unreleased_.empty()) context_.batches.keep_from(reply.seqs.first);
+  if (reply.outcome.full == Outcome::Full::kNothing) return context_.fail(reply.outcome);
+  shortage_ = std::make_unique<Outcome>(reply.outcome);
+  check_space_at_ = context_.services.time.now + kSpaceCheckInterval;
+  context_.services.log.info("mqtt_publishes_refused", {{"vhost", context_.client.vhost},
+                                                        {"client", context_.client.id},
+                                                        {"reason", shortage_->text}});
+}
+
+void Publisher::check_space() {
+  check_space_at_ = context_.services.time.now + kSpaceCheckInterval;
+  const SessionCore& core = context_.services.core;
+  const bool is_disk = shortage_->full == Outcome::Full::kDisk;
+  const bool is_full = is_disk ? core.has_full_disk(shortage_->shard)
+                               : core.vhost_usage().refusal(context_.client.vhost) != nullptr;
+  if (const Session* const session = context_.link.session(); session != nullptr && is_full) {
+    return session->ledger()->report_throttle(
+        is_disk ? v1::THROTTLE_DISK_ALARM : v1::THROTTLE_VHOST_QUOTA, context_.services.time.now);
+  }
+  context_.fail({Reason::kServerUnavailable,
+                 "publishes were refused for lack of space, which is available again; reconnect "
+                 "and resend the unacknowledged ones"});
 }
 
 }  // namespace segue::router::mqtt

@@ -2,6 +2,7 @@
 
 #include "common/names/mqtt_names.h"
 #include "router/base/errors.h"
+#include "router/catalog/connection_fences.h"
 #include "router/protocols/mqtt/topics.h"
 
 namespace segue::router::mqtt {
@@ -16,13 +17,16 @@ constexpr Duration kRetainedRetryDelay = std::chrono::seconds(1);
 
 }  // namespace
 
-void RetainedReader::start(const std::string& filter, std::function<void()> done) {
-  const bool has_store = context_.find_queue(kMqttRetainedQueue) != nullptr;
-  if (has_store) scans_.push_back({filter});
+bool RetainedReader::has_store() const {
+  return context_.find_queue(kMqttRetainedQueue) != nullptr;
+}
+
+void RetainedReader::start(const std::string& filter, std::uint64_t backlog_end,
+                           std::function<void()> done) {
+  const bool has_scan = has_store();
+  if (has_scan) scans_.push_back({filter, backlog_end});
   if (!done) return;
-  if (!has_store || failing_ || reading_ || scans_.size() > kMaxScansWithPages) {
-    return done();
-  }
+  if (!has_scan || failing_ || reading_ || scans_.size() > kMaxScansWithPages) return done();
   ++context_.pending_requests;
   on_first_page_ = std::move(done);
   read(std::prev(scans_.end()));
@@ -43,7 +47,7 @@ void RetainedReader::poll() {
 void RetainedReader::on_overtaken() {
   if (std::exchange(overtaken_, true)) return;
   for (Scan& scan : scans_) {
-    if (scan.has_message()) scan = {scan.filter};
+    if (scan.has_message()) scan = {scan.filter, scan.backlog_end};
   }
 }
 
@@ -76,7 +80,9 @@ void RetainedReader::read(std::list<Scan>::iterator scan) {
 
 void RetainedReader::on_page(Scan& scan, const v1::Reply& reply, const SharedBytes& bodies) {
   const v1::BrowseOk& page = reply.browse_ok();
-  scan = {scan.filter, nullptr, 0, page.through_key(), page.more()};
+  scan = {scan.filter, scan.backlog_end, nullptr, 0, page.through_key(), page.more()};
+  if (Subscription* const subscription = subscriptions_.find(scan.filter))
+    subscription->read_at = context_.services.fences.clock().now();
   if (!page.has_batch()) return;
   auto messages = MessageBatch::parse(SharedBytes::from(page.batch().SerializeAsString()), bodies);
   if (!messages) return context_.fail({Reason::kUnspecifiedError, messages.status().message()});

@@ -7,6 +7,7 @@
 
 #include "common/messages/message_batch.h"
 #include "router/protocols/mqtt/context.h"
+#include "router/protocols/mqtt/subscription_table.h"
 
 namespace segue::router::mqtt {
 
@@ -18,6 +19,7 @@ class RetainedReader {
   /// match.
   struct Scan {
     std::string filter;
+    std::uint64_t backlog_end;  // the Backlog mark up to which the session's messages come first
     MessageBatchPtr page = {};
     std::uint32_t next = 0;  // the index of the page's first unsent message
     std::string through_key = {};
@@ -26,11 +28,15 @@ class RetainedReader {
     bool has_message() const { return page != nullptr && next < page->count(); }
   };
 
-  explicit RetainedReader(Context& context) : context_(context) {}
+  RetainedReader(Context& context, SubscriptionTable& subscriptions)
+      : context_(context), subscriptions_(subscriptions) {}
+
+  /// Returns false if the virtual host has never had a retained message.
+  bool has_store() const;
 
   /// Starts a scan. `done`, if set, normally runs once it is known whether the scan finds anything.
   /// Until then, the scan counts as a pending request of the connection.
-  void start(const std::string& filter, std::function<void()> done);
+  void start(const std::string& filter, std::uint64_t backlog_end, std::function<void()> done);
   /// Stops waiting for a read that is overdue.
   void poll();
   /// Returns the oldest scan if it has a message, and otherwise requests its next page.
@@ -54,6 +60,7 @@ class RetainedReader {
   void end_wait();
 
   Context& context_;
+  SubscriptionTable& subscriptions_;
   std::list<Scan> scans_;
   bool reading_ = false;
   bool failing_ = false;

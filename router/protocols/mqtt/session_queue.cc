@@ -1,19 +1,18 @@
 #include "router/protocols/mqtt/session_queue.h"
 
+#include "common/names/mqtt_names.h"
 #include "common/rules/queue_arguments.h"
 #include "router/base/errors.h"
+#include "router/catalog/connection_fences.h"
 
 namespace segue::router::mqtt {
 
 namespace {
 
-// The x-expires of a session that ends with its connection. It removes the queue after a router's
-// crash. It is not a whole number of seconds, so it differs from that of every kept session.
-constexpr std::int64_t kCleanSessionExpiryMs = 60'500;
 constexpr int kMaxOpenAttempts = 4;
 
 bool stores_kept_session(const v1::QueueDefinition& queue) {
-  return queue.durable() && number_of(queue, kExpires) != kCleanSessionExpiryMs;
+  return queue.durable() && number_of(queue, kExpires) != kMqttCleanSessionExpiryMs;
 }
 
 v1::Request delete_request(const std::string& queue) {
@@ -25,7 +24,7 @@ v1::Request delete_request(const std::string& queue) {
 }  // namespace
 
 std::int64_t queue_expiry_ms(std::uint32_t seconds) {
-  return seconds == 0 ? kCleanSessionExpiryMs : std::int64_t{seconds} * 1000;
+  return seconds == 0 ? kMqttCleanSessionExpiryMs : std::int64_t{seconds} * 1000;
 }
 
 v1::Request declare_with_expiry(const std::string& name, bool durable, std::int64_t expiry_ms,
@@ -48,15 +47,34 @@ v1::Request declare_with_expiry(const std::string& name, bool durable, std::int6
 }
 
 void SessionQueue::open(Done done) {
+  const Client& client = context_.client;
+  const v1::QueueDefinition* const previous = context_.find_queue(name());
+  if (previous != nullptr && !stores_kept_session(*previous) &&
+      client.session_expiry_seconds == 0 && client.scope == FenceScope::kAllUsers) {
+    discard();
+    return done({});
+  }
   done_ = std::move(done);
-  take_over(/*may_resume=*/!context_.client.clean_start);
+  take_over(/*may_resume=*/!client.clean_start);
+}
+
+void SessionQueue::discard() {
+  is_discarding_ = true;
+  // Ignore an error. The queue is then deleted by ensure(), or by its expiry.
+  context_.requests.send_once(delete_request(name()), [this](const v1::Reply&, const SharedBytes&) {
+    is_discarding_ = false;
+    if (!done_) return;
+    --context_.pending_requests;
+    if (!context_.failure) take_over(/*may_resume=*/false);
+  });
 }
 
 void SessionQueue::ensure(Done done) {
   if (id_ != 0) return done({});
   done_ = std::move(done);
   needed_ = true;
-  take_over(/*may_resume=*/false);
+  if (!is_discarding_) return take_over(/*may_resume=*/false);
+  ++context_.pending_requests;  // discard() continues
 }
 
 Context::OnReply SessionQueue::finisher() {
@@ -126,6 +144,7 @@ void SessionQueue::consume(Context::OnReply then) {
   wanted.set_prefetch_count(context_.services.config.mqtt.prefetch);
   wanted.set_displace(true);
   wanted.set_reports_positions(true);
+  wanted.set_cancel_on_restart(true);
   context_.request(std::move(request), [this, then](const v1::Reply& reply, const SharedBytes&) {
     consumer_ = reply.consume_ok().consumer();
     if (reply.has_error()) id_ = 0;
@@ -139,6 +158,34 @@ void SessionQueue::update_expiry(Context::OnReply then) {
   const std::int64_t expiry_ms = queue_expiry_ms(context_.client.session_expiry_seconds);
   if (queue == nullptr || number_of(*queue, kExpires) == expiry_ms) return then({}, {});
   context_.request(declare_with_expiry(name(), true, expiry_ms, queue), std::move(then));
+}
+
+Step SessionQueue::await_earlier_changes() {
+  // The changes to a queue that this connection has created follow those of earlier connections.
+  if (!resumed_ || is_catalog_settled_) return Step::kDone;
+  if (barrier_ != nullptr) return Step::kRetryLater;
+  // After a complete takeover, the predecessors have had their replies, or have given up on them.
+  is_catalog_settled_ =
+      context_.takeover == Takeover::kComplete && !context_.services.fences.is_catalog_slow();
+  if (is_catalog_settled_) return Step::kDone;
+  barrier_ = std::make_shared<std::optional<v1::Error>>();
+  const auto done = [this, barrier = std::weak_ptr(barrier_)](const v1::Error& error) {
+    if (barrier.expired()) return;
+    *barrier.lock() = error;
+    context_.owner.wake();
+  };
+  // Resuming a session needs no catalog leader, unless a predecessor is known to be unfinished.
+  const bool needs_leader = context_.takeover == Takeover::kTimedOut;
+  context_.services.fences.await_catalog(*context_.client.fence, needs_leader, done);
+  return Step::kRetryLater;
+}
+
+void SessionQueue::poll() {
+  if (barrier_ == nullptr || !barrier_->has_value()) return;
+  const v1::Error error = **std::exchange(barrier_, nullptr);
+  if (error.code() != 0) return context_.fail(outcome_of(error));
+  is_catalog_settled_ = true;
+  if (!context_.failure) update_expiry([](const v1::Reply&, const SharedBytes&) {});
 }
 
 void SessionQueue::close() {

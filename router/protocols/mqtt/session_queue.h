@@ -2,6 +2,8 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
+#include <optional>
 #include <string>
 
 #include "router/protocols/mqtt/context.h"
@@ -32,6 +34,15 @@ class SessionQueue {
   /// Deletes the queue if the session ends with the connection, and otherwise updates its expiry.
   void close();
 
+  /// Returns kDone once the router's catalog has every change that earlier connections will ever
+  /// make to the session. Until then, the catalog cannot show that a request is unnecessary. Starts
+  /// to wait at the first call.
+  Step await_earlier_changes();
+  /// Returns true while that wait lasts.
+  bool awaits_earlier_changes() const { return barrier_ != nullptr; }
+  /// Handles the end of that wait.
+  void poll();
+
   std::string name() const { return session_queue_name(context_.client.id); }
   /// These return 0 while the connection has no queue.
   std::uint64_t id() const { return id_; }
@@ -41,6 +52,8 @@ class SessionQueue {
   bool is_resumed() const { return resumed_; }
 
  private:
+  /// Deletes the queue of an earlier clean session, without making the connection wait for that.
+  void discard();
   void take_over(bool may_resume);
   void create();
   void consume(Context::OnReply then);
@@ -57,6 +70,10 @@ class SessionQueue {
   bool durable_ = false;
   bool resumed_ = false;
   bool needed_ = false;
+  bool is_discarding_ = false;
+  bool is_catalog_settled_ = false;  // see await_earlier_changes()
+  /// Receives the result of ConnectionFences::await_catalog(), whose callback outlives this object.
+  std::shared_ptr<std::optional<v1::Error>> barrier_;
 };
 
 }  // namespace segue::router::mqtt

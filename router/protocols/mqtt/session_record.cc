@@ -1,8 +1,7 @@
 #include "router/protocols/mqtt/session_record.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <set>
 
 #include "common/names/mqtt_names.h"
 #include "router/base/errors.h"
@@ -14,7 +13,7 @@ namespace {
 constexpr Duration kLazySaveDelay = std::chrono::seconds(1);
 // A record outlasts its session's expiry by this long, because that starts only at the disconnect.
 constexpr std::int64_t kRecordMarginMs = 7LL * 24 * 3'600'000;
-// A key that never has a value. Removing it registers the writer's epoch and changes nothing else.
+// A key that never has a value. Removing it stores the writer's fence and changes nothing else.
 constexpr char kFenceKey[] = "fence";
 
 std::string record_key(const Client& client) {
@@ -23,37 +22,67 @@ std::string record_key(const Client& client) {
 
 }  // namespace
 
-void SessionRecord::open(std::uint64_t queue_id, bool is_resumed,
-                         std::function<void(const v1::MqttSessionRecord&)> done) {
-  const Session* const session = context_.link.session();
-  if (session == nullptr) return;
+// ---- reading
+
+void SessionRecord::open(std::uint64_t queue_id, bool is_resumed, OnRead done) {
   queue_id_ = queue_id;
-  // A millisecond has 2^20 epochs. Those of two routers must differ, or neither fences the other.
-  epoch_ =
-      session->ledger()->options().producer_epoch + context_.services.incarnation % 1024 * 1024;
-  const bool has_store = context_.find_queue(kMqttRecordQueue) != nullptr;
-  if (!has_store) ownership_ = Ownership::kInDoubt;
-  if (!is_resumed || !has_store) return done({});
-  // All connections of a session write under one producer id. Once the shard has seen this
-  // connection's epoch, a late write of the previous connection cannot change what is read here.
-  on_read_ = std::move(done);
-  start_write(kFenceKey, {});
+  if (is_resumed) fencing_ = Fencing::kNeeded;
+  if (!is_resumed || context_.find_queue(kMqttRecordQueue) == nullptr) return done({});
+  // The record is written ahead of its effects, so it has everything that the client has seen.
+  context_.request(read_request(), [this, done](const v1::Reply& reply, const SharedBytes& body) {
+    if (reply.has_error() && !is_not_found(reply.error()))
+      return context_.fail(outcome_of(reply.error()));
+    stored_ = body.view();
+    done(parse(stored_));
+  });
 }
 
-void SessionRecord::read() {
+v1::Request SessionRecord::read_request() const {
   v1::Request request;
   request.mutable_browse()->set_queue(kMqttRecordQueue);
   request.mutable_browse()->set_key(record_key(context_.client));
-  context_.request(std::move(request), [this, done = std::exchange(on_read_, {})](
-                                           const v1::Reply& reply, const SharedBytes& body) {
-    if (reply.has_error() && !is_not_found(reply.error()))
-      return context_.fail(outcome_of(reply.error()));
-    v1::MqttSessionRecord record;
-    stored_ = body.view();
-    if (!record.ParseFromString(stored_) || record.queue_id() != queue_id_) record.Clear();
-    done(record);
-  });
+  request.mutable_browse()->set_skips_uncommitted(true);  // a stalled disk must not delay a CONNACK
+  return request;
 }
+
+v1::MqttSessionRecord SessionRecord::parse(const std::string& value) const {
+  v1::MqttSessionRecord record;
+  if (!record.ParseFromString(value) || record.queue_id() != queue_id_) record.Clear();
+  return record;
+}
+
+// ---- the fence
+
+Step SessionRecord::await_fence() {
+  if (fencing_ == Fencing::kDone || !enabled()) return Step::kDone;
+  input_awaits_fence_ = true;
+  if (fencing_ == Fencing::kNeeded) write_fence();
+  return Step::kRetryLater;
+}
+
+void SessionRecord::write_fence() {
+  fencing_ = Fencing::kWriting;
+  start_write(kFenceKey, {});
+}
+
+void SessionRecord::on_read_again(const v1::Reply& reply, const SharedBytes& body) {
+  if (reply.has_error()) return on_error(outcome_of(reply.error()));
+  fencing_ = Fencing::kDone;
+  input_awaits_fence_ = false;
+  const v1::MqttSessionRecord first = parse(std::exchange(stored_, std::string(body.view())));
+  std::set<std::uint32_t> known;
+  for (const auto& exchange : first.inbound()) known.insert(exchange.packet_id());
+  // The client has seen nothing of the other changes, so this connection can overwrite them. But
+  // the earlier connection may have published the message of a new inbound exchange.
+  const v1::MqttSessionRecord second = parse(stored_);
+  v1::MqttSessionRecord late;
+  for (const auto& exchange : second.inbound()) {
+    if (!known.contains(exchange.packet_id())) *late.add_inbound() = exchange;
+  }
+  on_late_(late);
+}
+
+// ---- writing
 
 void SessionRecord::require_save() {
   if (!enabled()) return;
@@ -73,14 +102,16 @@ void SessionRecord::save_later() {
 
 void SessionRecord::write() {
   if (context_.services.time.now < next_timer()) return;
-  due_at_ = TimePoint::max();
   v1::MqttSessionRecord record;
   describe_(record);
   if (record.ByteSizeLong() > 0) record.set_queue_id(queue_id_);
   std::string value = record.SerializeAsString();
   context_.spend(4 * value.size());
-  if (value == stored_ && !holds_output()) return;
-  stored_ = value;
+  const bool is_needed = value != stored_ || holds_output();
+  if (is_needed && fencing_ == Fencing::kNeeded) return write_fence();
+  due_at_ = TimePoint::max();
+  if (!is_needed) return;
+  writing_ = required_;
   start_write(record_key(context_.client), std::move(value));
 }
 
@@ -89,45 +120,42 @@ void SessionRecord::start_write(std::string key, std::string value) {
   const std::int64_t ttl_ms = std::int64_t{client.session_expiry_seconds} * 1000 + kRecordMarginMs;
   v1::MessageHeader header;
   header.mutable_properties()->set_expiration(std::to_string(std::min(ttl_ms, kMaxExpirationMs)));
-  const std::string producer =
-      fmt::format("{}{}{}{}", kMqttRecordProducerPrefix, client.vhost, '\0', client.id);
-  // The epoch follows the clock, so the sequence numbers are above those of earlier connections.
-  Courier::Job job{client, producer, epoch_, epoch_ + ++writes_};
-  job.headers = {internal_header(header, kMqttRecordQueue, std::move(key), !value.empty())};
+  Courier::Job job{client, producer_id(*client.fence, FencedProducer::kSessionRecord), ++writes_};
+  job.header = internal_header(header, kMqttRecordQueue, std::move(key), !value.empty());
   job.body = std::move(value);
-  writing_ = required_;
   courier_ = std::make_unique<Courier>(context_.services, std::move(job),
                                        [this] { context_.owner.wake(); });
 }
 
-void SessionRecord::check_ownership() {
-  if (ownership_ != Ownership::kInDoubt) return;
-  ownership_ = Ownership::kChecking;
-  // The reply follows the notice that the session's consumer was displaced.
-  v1::Request request;
-  request.mutable_queue_status()->set_name(session_queue_name(context_.client.id));
-  context_.requests.send_once(std::move(request),
-                              [this](const v1::Reply& reply, const SharedBytes&) {
-                                if (reply.has_error()) context_.fail(outcome_of(reply.error()));
-                                if (!context_.failure) ownership_ = Ownership::kCertain;
-                              });
+void SessionRecord::poll() {
+  if (courier_ != nullptr && courier_->poll()) end_write();
+  if (fencing_ == Fencing::kReading && context_.link.session() == nullptr)
+    on_error({Reason::kAdministrativeAction, "the connection has ended"});
 }
 
-void SessionRecord::poll() {
-  if (courier_ == nullptr || !courier_->poll()) return;
-  check_ownership();
-  const bool is_owner = ownership_ == Ownership::kCertain;
-  if (!is_owner && !context_.failure) return;
-  const Outcome written = *std::exchange(courier_, nullptr)->poll();
-  const Outcome outcome = is_owner ? written : context_.failure_outcome();
-  if (is_error(outcome.reason)) {
-    queue_id_ = 0;
-    due_at_ = TimePoint::max();
-    return context_.fail({outcome.reason, "cannot store the session's state: " + outcome.text});
+void SessionRecord::end_write() {
+  const std::unique_ptr<Courier> courier = std::move(courier_);
+  const Outcome& outcome = *courier->poll();
+  if (is_error(outcome.reason)) return on_error(outcome);
+  if (fencing_ == Fencing::kWriting) {
+    fencing_ = Fencing::kReading;
+    return context_.requests.send(read_request(),
+                                  std::bind_front(&SessionRecord::on_read_again, this));
   }
+  stored_ = courier->job().body;
   saved_ = writing_;
   update_hold();
-  if (on_read_) read();
+}
+
+void SessionRecord::on_error(const Outcome& error) {
+  if (fencing_ != Fencing::kDone) fencing_ = Fencing::kNeeded;
+  // Nothing waits for a write that only save_later() has asked for, so messages can keep flowing.
+  const bool is_awaited = holds_output() || input_awaits_fence_;
+  if (error.reason == Reason::kServerUnavailable && !is_awaited && context_.delivering)
+    return save_later();
+  queue_id_ = 0;
+  due_at_ = TimePoint::max();
+  context_.fail({error.reason, "cannot store the session's state: " + error.text});
 }
 
 }  // namespace segue::router::mqtt

@@ -35,21 +35,40 @@ void Subscriber::start(Type type, Subscribe packet) {
     // A QoS 2 exchange could not move to another member of the group.
     if (is_shared(wanted.filter))
       wanted.options.qos = std::min<std::uint8_t>(wanted.options.qos, 1);
-    table_.adopt(wanted.filter);
     job_->bytes += sizeof wanted + wanted.filter.size();
   }
 }
 
 void Subscriber::resume(std::function<void()> done) {
   if (!queue_.is_resumed()) return done();
-  const CatalogState& catalog = context_.services.catalog.state();
-  for (const std::uint64_t number : catalog.bindings_to(context_.client.vhost, queue_.name())) {
-    const v1::BindingDefinition& binding = *catalog.find_binding(number);
-    if (binding.exchange() == context_.services.config.mqtt.exchange) table_.restore(binding);
-  }
+  loaded_through_ = 0;
+  load_bindings();
   job_ = std::make_unique<Job>(Job{Type::kSubscribe, {}, std::move(done)});
+  job_->is_prepared = true;
   for (const auto& [filter, subscription] : table_.all())
     job_->packet.entries.push_back({filter, subscription.options});
+}
+
+void Subscriber::load_bindings() {
+  const CatalogState& catalog = context_.services.catalog.state();
+  const std::uint64_t known_through = *loaded_through_;
+  for (const std::uint64_t number : catalog.bindings_to(context_.client.vhost, queue_.name())) {
+    const v1::BindingDefinition& binding = *catalog.find_binding(number);
+    if (number <= known_through || binding.exchange() != context_.services.config.mqtt.exchange)
+      continue;
+    // An earlier connection may have read retained messages until this one began.
+    table_.restore(binding, /*read_at=*/context_.client.fence->epoch());
+    loaded_through_ = std::max(*loaded_through_, number);
+  }
+}
+
+void Subscriber::prepare() {
+  job_->is_prepared = true;
+  if (loaded_through_) load_bindings();  // an earlier connection may have added some meanwhile
+  loaded_through_.reset();
+  for (const Subscribe::Entry& wanted : job_->packet.entries) table_.adopt(wanted.filter);
+  if (job_->type == Type::kSubscribe && queue_.id() != 0 && retained_.has_store())
+    backlog_.measure([] {});
 }
 
 void Subscriber::advance() {
@@ -57,7 +76,10 @@ void Subscriber::advance() {
   while (!idle() && context_.pending_requests == 0 && context_.batches.empty() &&
          !context_.failure && !context_.must_yield()) {
     context_.spend(kFilterWork);
-    if (job_->reasons.size() == job_->packet.entries.size()) {
+    if (!job_->is_prepared) {
+      if (queue_.await_earlier_changes() == Step::kRetryLater) return;
+      prepare();
+    } else if (job_->reasons.size() == job_->packet.entries.size()) {
       finish();
     } else if (job_->type == Type::kSubscribe) {
       subscribe();
@@ -213,7 +235,7 @@ void Subscriber::remove_bindings() {
     return end_filter({});
   }
   const auto granted = [this] { end_filter({Reason{entry().options.qos}}); };
-  if (sends_retained_) return retained_.start(entry().filter, granted);
+  if (sends_retained_) return retained_.start(entry().filter, backlog_.end(), granted);
   granted();
 }
 

@@ -3,8 +3,10 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
+#include "router/protocols/mqtt/backlog.h"
 #include "router/protocols/mqtt/retained_reader.h"
 #include "router/protocols/mqtt/session_queue.h"
 #include "router/protocols/mqtt/subscription_table.h"
@@ -12,13 +14,13 @@
 namespace segue::router::mqtt {
 
 /// Carries out SUBSCRIBE and UNSUBSCRIBE packets, one filter after the other. It skips each request
-/// whose result the catalog already has, so repeating a subscription needs no catalog leader. Not
-/// thread-safe.
+/// whose result the catalog already has, so a subscription can be repeated while the catalog has no
+/// leader. Not thread-safe.
 class Subscriber {
  public:
   Subscriber(Context& context, SessionQueue& queue, SubscriptionTable& table,
-             RetainedReader& retained)
-      : context_(context), queue_(queue), table_(table), retained_(retained) {}
+             RetainedReader& retained, Backlog& backlog)
+      : context_(context), queue_(queue), table_(table), retained_(retained), backlog_(backlog) {}
 
   /// Starts a SUBSCRIBE or UNSUBSCRIBE. Requires idle().
   void start(Type type, Subscribe packet);
@@ -46,9 +48,14 @@ class Subscriber {
     Outcome error = {};          // the latest
     std::uint64_t consumer = 0;  // of the current filter, if that is shared and new
     std::uint64_t bytes = 0;
+    bool is_prepared = false;
   };
 
   const Subscribe::Entry& entry() const { return job_->packet.entries[job_->reasons.size()]; }
+  /// Adds the bindings of the session's queue that the table does not have yet.
+  void load_bindings();
+  /// Does what precedes the first filter of a packet.
+  void prepare();
   std::string shared_queue() const;
   /// Sends a request, and continues with `next` unless it fails.
   void request(v1::Request message, Action next);
@@ -75,6 +82,9 @@ class Subscriber {
   SessionQueue& queue_;
   SubscriptionTable& table_;
   RetainedReader& retained_;
+  Backlog& backlog_;
+  /// The highest binding number that load_bindings() has seen. Unset once it need not run again.
+  std::optional<std::uint64_t> loaded_through_;
   std::unique_ptr<Job> job_;
   bool sends_retained_ = false;  // for the current filter
 };

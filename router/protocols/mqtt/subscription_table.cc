@@ -72,6 +72,7 @@ void Match::add(const Subscription& subscription, const Message& message,
   wanted = true;
   qos = std::max(qos, options.qos);
   retain_as_published |= options.retain_as_published;
+  read_at = std::max(read_at, subscription.read_at);
   if (options.id != 0) append_property(id_properties, PropertyId::kSubscriptionId, options.id);
 }
 
@@ -111,7 +112,7 @@ Subscription& SubscriptionTable::set(const std::string& filter,
   return subscription;
 }
 
-void SubscriptionTable::restore(const v1::BindingDefinition& binding) {
+void SubscriptionTable::restore(const v1::BindingDefinition& binding, std::uint64_t read_at) {
   const std::string filter = filter_of(binding);
   if (!is_valid_filter(filter) || !has_room(filter)) return;
   const auto& fields = field_of(binding.arguments(), kMqttOptionsArgument).table_value().fields();
@@ -124,6 +125,7 @@ void SubscriptionTable::restore(const v1::BindingDefinition& binding) {
       static_cast<std::uint32_t>(std::clamp<std::int64_t>(id, 0, kMaxSubscriptionId))};
   Subscription& subscription = set(filter, options);
   subscription.bindings.push_back(binding.number());
+  subscription.read_at = read_at;
   subscription.is_imported = !binding.arguments().contains(kMqttFilterArgument);
 }
 

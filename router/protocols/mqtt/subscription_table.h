@@ -26,6 +26,8 @@ struct Subscription {
   /// True if the binding stores no filter, as after a migration from RabbitMQ. `filter` is then a
   /// guess, and `key` decides which messages match.
   bool is_imported = false;
+  /// The cluster time until which the subscription may have read retained messages, or 0.
+  std::uint64_t read_at = 0;
 };
 
 /// Returns the arguments of the binding that stores a subscription.
@@ -50,6 +52,8 @@ struct Match {
   /// The highest QoS of those subscriptions.
   std::uint8_t qos = 0;
   bool retain_as_published = false;
+  /// Their latest Subscription::read_at.
+  std::uint64_t read_at = 0;
   /// Their Subscription Identifier properties, in wire format.
   std::string id_properties;
 };
@@ -74,7 +78,8 @@ class SubscriptionTable {
   /// Adds the subscription, or replaces its options.
   Subscription& set(const std::string& filter, const SubscriptionOptions& options);
   /// Adds the subscription that a binding of the session's queue stores, if it is a valid one.
-  void restore(const v1::BindingDefinition& binding);
+  /// See Subscription for `read_at`.
+  void restore(const v1::BindingDefinition& binding, std::uint64_t read_at);
   /// Gives `filter` the bindings of the imported subscription that has its key, if there is one.
   void adopt(const std::string& filter);
   /// Requires that the subscription exists.

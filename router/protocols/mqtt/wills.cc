@@ -1,11 +1,8 @@
 #include "router/protocols/mqtt/wills.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
 
 #include "common/base/tenant_share.h"
-#include "router/protocols/mqtt/client_ids.h"
 
 namespace segue::router::mqtt {
 
@@ -35,15 +32,15 @@ void Wills::add(const Client& client, Will will) {
   const Key key(client.vhost, client.id);
   const std::uint64_t limit = services_.shares.will_bytes();
   if (bytes_ + will.memory_bytes() > limit)
-    return report_failure(key, "too many wills are waiting; raise the router's memory_limit");
+    return report_failure(client, "too many wills are waiting; raise the router's memory_limit");
   bytes_ += will.memory_bytes();
   const std::uint64_t own = bytes_by_vhost_[client.vhost] += will.memory_bytes();
   // Delayed wills leave memory to the other wills and virtual hosts, or else are published early.
   const bool may_wait = has_tenant_share(static_cast<std::ptrdiff_t>(own), bytes_, limit);
   will.delay_seconds = may_wait ? std::min(will.delay_seconds, client.session_expiry_seconds) : 0;
   const TimePoint due_at = services_.time.now + std::chrono::seconds(will.delay_seconds);
-  if (will.delay_seconds == 0) return due_.push_back({client, std::move(will), due_at});
-  if (delayed_.contains(key)) due_.push_back(take_delayed(key));
+  if (will.delay_seconds == 0) return make_due({client, std::move(will), due_at});
+  if (delayed_.contains(key)) make_due(take_delayed(key));
   delayed_.emplace(key, Pending{client, std::move(will), due_at});
   timers_.emplace(due_at, key);
 }
@@ -59,20 +56,54 @@ void Wills::release(const std::string& vhost, std::uint64_t bytes) {
   if ((bytes_by_vhost_.at(vhost) -= bytes) == 0) bytes_by_vhost_.erase(vhost);
 }
 
+void Wills::make_due(Pending pending) {
+  unfinished_.emplace(pending.client.vhost, pending.client.id);
+  due_.push_back(std::move(pending));
+}
+
+void Wills::finish(const Client& client, std::uint64_t bytes) {
+  release(client.vhost, bytes);
+  unfinished_.erase(unfinished_.find({client.vhost, client.id}));
+  on_finished_(client);
+}
+
 void Wills::on_claim(const v1::ClientIdClaim& claim) {
   const auto found = delayed_.find({claim.vhost(), claim.client_id()});
   if (found == delayed_.end() || !displaces(claim, found->second.client)) return;
   Pending pending = take_delayed(found->first);
   pending.will.delay_seconds = 0;
-  if (claim.clean_start()) return due_.push_back(std::move(pending));
+  if (claim.clean_start()) return make_due(std::move(pending));
   release(pending.client.vhost, pending.will.memory_bytes());
+}
+
+void Wills::on_vhost_closed() {
+  const auto is_closed = [this](const std::string& name) {
+    const v1::VhostDefinition* const vhost = services_.catalog.state().find_vhost(name);
+    return vhost == nullptr || vhost->closing();
+  };
+  if (std::ranges::none_of(bytes_by_vhost_, is_closed, [](const auto& one) { return one.first; }))
+    return;
+  for (auto entry = delayed_.begin(); entry != delayed_.end();) {
+    const Key& key = (entry++)->first;
+    if (!is_closed(key.first)) continue;
+    const Pending dropped = take_delayed(key);
+    release(dropped.client.vhost, dropped.will.memory_bytes());
+  }
+  // The running wills end with their sessions.
+  for (Pending& pending : std::exchange(due_, {})) {
+    if (is_closed(pending.client.vhost)) {
+      finish(pending.client, pending.will.memory_bytes());
+    } else {
+      due_.push_back(std::move(pending));
+    }
+  }
 }
 
 void Wills::on_tick() {
   // No other router knows these wills, so a router that stops cannot wait for their delays.
   const bool stopping = !services_.core.check_accepting();
   while (!timers_.empty() && (stopping || timers_.begin()->first <= services_.time.now))
-    due_.push_back(take_delayed(timers_.begin()->second));
+    make_due(take_delayed(timers_.begin()->second));
 }
 
 bool Wills::end_iteration() {
@@ -80,10 +111,14 @@ bool Wills::end_iteration() {
   for (const std::uint64_t number : std::exchange(woken_, {})) {
     const auto found = running_.find(number);
     if (found == running_.end()) continue;
-    const std::optional<Outcome>& outcome = found->second.courier->poll();
+    const auto& [courier, bytes, was_delayed] = found->second;
+    const std::optional<Outcome>& outcome = courier->poll();
     if (!outcome) continue;
-    if (is_error(outcome->reason)) report_failure(found->second.key, outcome->text);
-    release(found->second.key.first, found->second.bytes);
+    // The client has reconnected during the delay, at a router that could not announce it.
+    const bool is_cancelled = was_delayed && outcome->reason == Reason::kSessionTakenOver;
+    if (is_error(outcome->reason) && !is_cancelled)
+      report_failure(courier->job().client, outcome->text);
+    finish(courier->job().client, bytes);
     running_.erase(found);
   }
   for (; !due_.empty() && running_.size() < kMaxRunningWills; due_.pop_front()) {
@@ -99,16 +134,12 @@ void Wills::start(Pending pending) {
   const Will& will = pending.will;
   Principal& user = pending.client.principal;
   if (user.name.empty() && services_.catalog.state().users().count() > 0) {
-    release(pending.client.vhost, will.memory_bytes());
-    return report_failure({pending.client.vhost, pending.client.id},
-                          "the client did not log in, but the cluster now has users");
+    report_failure(pending.client, "the client did not log in, but the cluster now has users");
+    return finish(pending.client, will.memory_bytes());
   }
   user.expired = user.token != nullptr && user.token->expires_ms <= now_ms;
-  Courier::Job job{pending.client,
-                   fmt::format("mqtt-will-{:x}-{:x}", services_.incarnation, number)};
-  // The client may have reconnected to a router whose announcement was lost.
-  job.unless_connected = will.delay_seconds > 0;
-  v1::MessageHeader& header = job.headers.emplace_back();
+  Courier::Job job{pending.client, producer_id(*pending.client.fence, FencedProducer::kWill)};
+  v1::MessageHeader& header = job.header;
   SEGUE_CHECK(header.ParseFromString(will.header));
   v1::MqttProperties& properties = *header.mutable_properties()->mutable_mqtt();
   properties.set_client_id(pending.client.id);  // its kept session may have the No Local option
@@ -116,22 +147,20 @@ void Wills::start(Pending pending) {
     properties.set_expires_ms(now_ms + properties.expires_ms());
     header.mutable_properties()->set_timestamp_ms(now_ms / 1000 * 1000);
   }
-  if (properties.retain())
-    job.headers.push_back(retained_header(header, will.topic, !will.payload.empty()));
+  job.topic = will.topic;
   job.body = will.payload;
   auto courier = std::make_unique<Courier>(services_, std::move(job),
                                            [this, number] { woken_.push_back(number); });
-  running_[number] = {
-      std::move(courier), {pending.client.vhost, pending.client.id}, will.memory_bytes()};
+  running_[number] = {std::move(courier), will.memory_bytes(), will.delay_seconds > 0};
 }
 
-void Wills::report_failure(const Key& key, const std::string& reason) {
+void Wills::report_failure(const Client& client, const std::string& reason) {
   ++services_.discards.failed_wills;
   // Many wills tend to fail for the same reason.
   if (services_.time.now < next_warning_at_) return;
   next_warning_at_ = services_.time.now + std::chrono::seconds(1);
   services_.log.warn("mqtt_will_dropped",
-                     {{"vhost", key.first}, {"client", key.second}, {"reason", reason}});
+                     {{"vhost", client.vhost}, {"client", client.id}, {"reason", reason}});
 }
 
 }  // namespace segue::router::mqtt

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -30,12 +31,20 @@ struct Will {
 /// that its user has at that time. They are kept only in memory. Not thread-safe.
 class Wills {
  public:
-  explicit Wills(Services& services) : services_(services) {}
+  /// Calls `on_finished` when a will that was due has been published or dropped.
+  Wills(Services& services, std::function<void(const Client&)> on_finished)
+      : services_(services), on_finished_(std::move(on_finished)) {}
 
   void add(const Client& client, Will will);
   /// Cancels the delayed will of a session that is resumed, or publishes it if the session has
   /// ended.
   void on_claim(const v1::ClientIdClaim& claim);
+  /// Returns true if a will with the claim's client id is due, but has not been published.
+  bool is_publishing(const v1::ClientIdClaim& claim) const {
+    return !unfinished_.empty() && unfinished_.contains({claim.vhost(), claim.client_id()});
+  }
+  /// Drops the waiting wills of the virtual hosts that are deleted or being deleted.
+  void on_vhost_closed();
   void on_tick();
   /// Returns true if it may have used the session core.
   bool end_iteration();
@@ -50,21 +59,26 @@ class Wills {
   };
   struct Running {
     std::unique_ptr<Courier> courier;
-    Key key;
     std::uint64_t bytes;
+    bool was_delayed;
   };
 
   /// Removes a delayed will, and returns it.
   Pending take_delayed(const Key& key);
   void release(const std::string& vhost, std::uint64_t bytes);
+  void make_due(Pending pending);
   void start(Pending pending);
-  void report_failure(const Key& key, const std::string& reason);
+  /// Ends a will that was passed to make_due().
+  void finish(const Client& client, std::uint64_t bytes);
+  void report_failure(const Client& client, const std::string& reason);
 
   Services& services_;
+  const std::function<void(const Client&)> on_finished_;
   std::map<Key, Pending> delayed_;
   std::set<std::pair<TimePoint, Key>> timers_;
   std::deque<Pending> due_;
   std::map<std::uint64_t, Running> running_;
+  std::multiset<Key> unfinished_;  // of the wills in `due_` and `running_`
   std::vector<std::uint64_t> woken_;
   std::uint64_t last_number_ = 0;
   std::uint64_t bytes_ = 0;  // of all wills

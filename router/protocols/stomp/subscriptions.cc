@@ -99,6 +99,7 @@ Result<Step> Subscriptions::subscribe(const Frame& frame) {
   request.mutable_consume()->set_tag(printable(name));
   Callback done = receipt_for(frame, context_.receipts);
   if (!destination.exchange.empty()) {
+    request.mutable_consume()->set_cancel_on_restart(true);
     SEGUE_ASSIGN_OR_RETURN(declare, declare_request(frame, destination));
     consume_bound(std::move(subscription), destination, std::move(declare), std::move(request),
                   std::move(done));
@@ -261,6 +262,9 @@ void Subscriptions::on_cancelled(const v1::ConsumerCancelled& notice) {
                "delivery acknowledgement on channel 1 timed out. " + notice.reason().text()));
   }
   if (std::exchange(found->second.cancelling, true)) return;
+  // The client did not name the queue, so only the end of its connection shows it the loss.
+  if (notice.reason().cause().reason() == Cause::QUEUE_RESTARTED)
+    return context_.fail(notice.reason());
   const std::string_view name = found->second.name;
   std::string header;
   context_.output.append_header(header, "subscription", name.substr(kIdPrefix.size()));

@@ -4,10 +4,7 @@ A router that may have missed a declare must not confirm the messages that it ca
 """
 
 import json
-import socket
-import threading
 import time
-import uuid
 
 import pytest
 from pika import spec
@@ -17,53 +14,8 @@ from amqp_client import Connection
 from cluster import eventually
 from cluster_helpers import outcome
 from monitoring import Scrape, request, wait_for
+from relays import start_behind_relays
 from test_replication_commands import wait_until_healthy
-
-
-class Relay:
-    """Forwards connections to an abstract Unix socket. While it is cut, both sides hear nothing."""
-
-    def __init__(self, endpoint):
-        address = f"segue-relay-{uuid.uuid4().hex}"
-        self.endpoint, self.target = "ipc://@" + address, endpoint.replace("ipc://@", "\0")
-        self.passing = threading.Event()
-        self.passing.set()
-        self.listener = socket.create_server("\0" + address, family=socket.AF_UNIX)
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        while True:
-            near, far = self.listener.accept()[0], socket.socket(socket.AF_UNIX)
-            if far.connect_ex(self.target) != 0:
-                near.close()
-                continue
-            for pair in (near, far), (far, near):
-                threading.Thread(target=self.forward, args=pair, daemon=True).start()
-
-    def forward(self, source, sink):
-        try:
-            while (data := source.recv(1 << 16), self.passing.wait())[0]:
-                sink.sendall(data)
-            sink.shutdown(socket.SHUT_RDWR)
-        except OSError:
-            source.close()
-
-
-def start_behind_relays(cluster, relayed):
-    """Starts a cluster. `relayed` maps a process to the nodes that it reaches only through the returned relays."""
-    relays, shared_file = [], cluster.config_file
-    for name in [entry["id"] for entry in cluster.config["nodes"] + cluster.config["routers"]]:
-        nodes = cluster.config["nodes"]
-        own = {node: Relay(cluster.endpoint(node)) for node in relayed.get(name, ())}
-        relays += own.values()
-        cluster.config["nodes"] = [node | {"endpoint": own[node["id"]].endpoint} if node["id"] in own else node
-                                   for node in nodes]
-        cluster.config_file = shared_file.with_name(f"{name}.yaml")
-        cluster.write_config()
-        cluster.start(name)
-        cluster.config["nodes"], cluster.config_file = nodes, shared_file
-    cluster.wait_until_connected()
-    return relays
 
 
 def open_channel(cluster, router):
@@ -120,7 +72,7 @@ def test_a_cut_off_router_holds_publishes_until_it_is_back(make_cluster, relayed
     eventually(lambda: request(cluster, "r2", "/readyz")[0] == 200)
 
 
-def test_a_cut_off_router_does_not_repeat_the_request_of_an_abandoned_mqtt_connection(make_cluster):
+def test_a_cut_off_router_cannot_repeat_the_request_of_an_abandoned_mqtt_connection(make_cluster):
     """The router misses the claim of the device's next connection, whose subscription a repetition would remove."""
     cluster = make_cluster(start=False, nodes=1, routers=2, mqtt=True,
                            settings={"timeouts": {"shard_unavailable_timeout": "10m"}})
@@ -132,8 +84,9 @@ def test_a_cut_off_router_does_not_repeat_the_request_of_an_abandoned_mqtt_conne
     abandoned.send(mqtt_client.unsubscribe_packet(abandoned.version, 9, ["commands"]))
     eventually(lambda: request(cluster, "r2", "/readyz") == (503, "no node is reachable\n"))
     with mqtt_client.Client(cluster.address("r1", "mqtt"), **session) as device:
-        abandoned.wait_closed()
         assert device.subscribe("commands", qos=1) == [1]
+        relay.passing.set()
+        abandoned.wait_closed()
         assert device.publish("commands", "go", qos=1).reason == 0
         assert device.message().payload == b"go"
 

@@ -1,5 +1,6 @@
 """MQTT sessions, retained messages, wills and QoS 2 while routers and nodes fail."""
 
+import contextlib
 import os
 import shutil
 import signal
@@ -15,24 +16,27 @@ from cluster_helpers import back_up_online, heal
 from mqtt_client import (CONNACK, PUBCOMP, PUBREC, PUBREL, V3, V5, Client, Closed, Will, connect_packet,
                          disconnect_packet, publish_packet)
 from mqtt_exactly_once import run_with_faults
+from mqtt_fixtures import payloads
+from mqtt_routers import connect, keep, name, queue_of, resume, send  # noqa: F401 (name is a fixture)
 from queue_helpers import interrupt, status
 from small_disks import on_disks  # noqa: F401 (a fixture)
+from stomp_client import Client as StompClient
 
 pytestmark = pytest.mark.separate_processes
 
-SESSION_TAKEN_OVER, SHUTTING_DOWN = 0x8E, 0x8B
+SERVER_BUSY, SESSION_TAKEN_OVER, SHUTTING_DOWN = 0x89, 0x8E, 0x8B
 SOAK = os.environ.get("SEGUE_SOAK") == "1"
 
 
 @pytest.fixture(scope="module")
 def single_copies():
-    with running_cluster(routers=2, mqtt=True, settings={"shards": 4}) as cluster:
+    with running_cluster(routers=2, mqtt=True, stomp=True, settings={"shards": 4}) as cluster:
         yield cluster
 
 
 @pytest.fixture(scope="module")
 def three_replicas():
-    with running_cluster(nodes=3, replicas=3, routers=2, mqtt=True, settings={"shards": 4}) as cluster:
+    with running_cluster(nodes=3, replicas=3, routers=2, mqtt=True, stomp=True, settings={"shards": 4}) as cluster:
         yield cluster
 
 
@@ -40,45 +44,6 @@ def three_replicas():
 def broker(single_copies):
     heal(single_copies)
     return single_copies
-
-
-@pytest.fixture
-def name():
-    """A client id and topic that no other test uses."""
-    return uuid.uuid4().hex[:12]
-
-
-def connect(cluster, client_id=None, router="r1", **arguments):
-    """Connects, and retries while the broker is unavailable."""
-    def attempt():
-        client = Client(cluster.address(router, "mqtt"), client_id, reason=None, **arguments)
-        return client if client.connack.reason == 0 else client.abort()
-
-    return eventually(attempt)
-
-
-def keep(cluster, client_id, router="r1", **arguments):
-    return connect(cluster, client_id, router, clean_start=False, session_expiry=3600, **arguments)
-
-
-def resume(cluster, client_id, router="r1", **arguments):
-    client = keep(cluster, client_id, router, **arguments)
-    assert client.connack.session_present
-    return client
-
-
-def queue_of(client_id):
-    return f"mqtt-subscription-{client_id}qos1"
-
-
-def payloads(messages):
-    return [message.payload.decode() for message in messages]
-
-
-def send(cluster, topic, *bodies, qos=1, router="r1", **arguments):
-    with connect(cluster, router=router) as client:
-        for body in bodies:
-            assert client.publish(topic, body, qos, **arguments).reason < 0x80
 
 
 def inject(cluster, fault, client_id):
@@ -177,15 +142,38 @@ def test_the_record_of_an_interrupted_exchange_is_removed(make_cluster, name):
         eventually(lambda: status(cluster, "amq.mqtt.sessions")["messages"] == 0, timeout=20)
 
 
-def test_a_clean_session_keeps_receiving_after_its_node_has_lost_the_queue(broker, name):
-    with connect(broker, name) as subscriber:
-        subscriber.subscribe(name, qos=2)
-        send(broker, name, "before", qos=2)
-        before = subscriber.message(ack=False)
-        interrupt(broker, queue_of(name), "kill")
-        send(broker, name, "after", "last", qos=2)
-        subscriber.ack(before)
-        assert payloads(subscriber.messages(2)) == ["after", "last"]
+@pytest.mark.parametrize("fault", ["restart", "move", "failover"])
+def test_a_temporary_subscriber_is_disconnected_only_if_its_queue_has_lost_messages(request, fault, name):
+    cluster = request.getfixturevalue("three_replicas" if fault == "failover" else "broker")
+    heal(cluster)
+    with connect(cluster, name, receive_maximum=1) as subscriber, StompClient(cluster.address("r1", "stomp")) as stomp:
+        subscriber.subscribe(name, qos=1)
+        stomp.subscribe(f"/topic/{name}", **{"x-queue-name": f"{name}-stomp", "ack": "client", "prefetch-count": 1})
+        send(cluster, name, "first", "second")
+        first, first_frame = subscriber.message(ack=False), stomp.message()
+        if fault == "restart":
+            for node in ("n1", "n2"):
+                cluster.restart(node)
+            subscriber.expect_closed(SERVER_BUSY)
+            stomp.wait_closed()
+            return
+        for queue in (queue_of(name), f"{name}-stomp"):
+            interrupt(cluster, queue, fault)
+            heal(cluster)
+        subscriber.ack(first)
+        stomp.ack(first_frame)
+        eventually(lambda: subscriber.message().payload == b"second")
+        while (frame := stomp.message()).body != b"second":
+            stomp.ack(frame)
+
+
+def test_a_session_expires_while_another_router_is_dead(broker, name):
+    for router in ("r1", "r2"):
+        connect(broker, f"{name}-{router}", router, clean_start=False, session_expiry=2).disconnect()
+    broker.kill("r2")
+    connect(broker, f"{name}-late", clean_start=False, session_expiry=3).disconnect()
+    eventually(lambda: [queue["name"] for queue in broker.get("queues/%2F") if name in queue["name"]]
+               == [queue_of(f"{name}-r2")])
 
 
 @pytest.mark.parametrize("version", [V3, V5])
@@ -313,11 +301,13 @@ def test_a_will_waits_for_a_node_that_is_down(broker, name):
 def fill_and_drain(cluster, name, body, **login):
     """Fills a kept session until publishes are refused. Its QoS 2 subscriber must then be able to empty it."""
     def accepts(payload):
-        try:
-            with connect(cluster, **login) as publisher:
-                return publisher.publish(name, payload, 2).reason == 0
-        except Closed:
-            return False
+        refusals = cluster.log("r1").count("event=mqtt_publishes_refused")
+        with connect(cluster, **login) as publisher, contextlib.suppress(Closed):
+            publisher.send_publish(name, payload, 2)
+            # A full disk leaves the publish unanswered.
+            eventually(lambda: publisher.ping() or publisher.pending
+                       or cluster.log("r1").count("event=mqtt_publishes_refused") > refusals)
+            return publisher.pending and publisher.receive(PUBREC).reason == 0
 
     with keep(cluster, name, **login) as subscriber:
         subscriber.subscribe(name, qos=2)

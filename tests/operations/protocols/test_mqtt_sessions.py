@@ -141,6 +141,23 @@ def test_the_latest_session_expiry_applies(broker):
 
 
 @only_segue
+def test_the_internal_queues_do_not_count_against_max_queues(broker):
+    broker.cluster.api("PUT", f"vhosts/{broker.vhost}", {"limits": {"max-queues": 2}})
+    broker.resume("first").publish("t", "creates both internal queues", qos=2, retain=True)
+    broker.resume("second")
+    broker.resume("third", reason=0x97)
+
+
+@only_segue
+def test_an_export_has_only_the_kept_sessions(broker):
+    broker.resume("kept").subscribe("t")
+    broker.connect("clean").subscribe("t")
+    exported = broker.cluster.get(f"definitions/{broker.vhost}")
+    assert [queue["name"] for queue in exported["queues"]] == ["mqtt-subscription-keptqos1"]
+    assert [binding["destination"] for binding in exported["bindings"]] == ["mqtt-subscription-keptqos1"]
+
+
+@only_segue
 def test_a_session_without_an_expiry_leaves_no_queue(broker):
     for number, end in enumerate(["disconnect", "abort"]):
         client = broker.connect(f"c{number}")
@@ -333,6 +350,18 @@ def test_a_will_reaches_its_own_kept_session_unless_that_has_no_local(broker, no
     client.subscribe("will", qos=1, no_local=no_local)
     client.abort()
     assert watcher.message() and topics(broker.resume("c").drain()) == ([] if no_local else ["will"])
+
+
+@only_segue
+def test_a_will_does_not_outlive_its_virtual_host(broker):
+    will = Will("status", "of the old one", qos=1, retain=True, will_delay=2)
+    broker.resume("gone", will=will).abort()
+    broker.resume("connected", will=will)
+    broker.cluster.api("DELETE", f"vhosts/{broker.vhost}")
+    broker.cluster.api("PUT", f"vhosts/{broker.vhost}", {})
+    watcher = broker.subscriber("#")
+    broker.resume("later", will=Will("marker", qos=1, will_delay=2)).abort()
+    assert watcher.message().topic == "marker"
 
 
 def test_a_will_waits_for_its_delay_or_the_end_of_the_session(broker):

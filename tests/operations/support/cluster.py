@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import fcntl
 import http.client
 import json
 import os
@@ -104,6 +105,8 @@ class Cluster:
                  production_defaults=False, slow_disks=False, mqtt=(), stomp=()):
         self.directory = directory
         self.config_file = directory / "cluster.yaml"
+        self.own_config_files = {}  # of the processes that do not use the shared one
+        self.environment = {}  # for the processes that start from now on
         self.processes = {}
         self.clients = []
         self.etcd = None
@@ -159,7 +162,7 @@ class Cluster:
 
     def command(self, name):
         program = BIN / ("segue-router" if name.startswith("r") else "segue-node")
-        return [program, "--config", self.config_file, "--id", name]
+        return [program, "--config", self.own_config_files.get(name, self.config_file), "--id", name]
 
     def node_in(self, name):
         """Returns the id of the node in a process, or None."""
@@ -170,9 +173,10 @@ class Cluster:
         if (self.directory / f"{name}.log").exists():
             with open(self.directory / f"{name}.earlier.log", "a") as earlier:
                 earlier.write(self.log(name))
-        environment = dict(os.environ)
+        environment = os.environ | self.environment
         if self._sync_library and (node := self.node_in(name)):
             environment |= {"LD_PRELOAD": self._sync_library, "SEGUE_TEST_SYNC_DELAY": self.directory / f"{node}.delay",
+                            "SEGUE_TEST_SYNC_WAITS": self.directory / f"{node}.stall",
                             "ASAN_OPTIONS": environment.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
         with open(self.directory / f"{name}.log", "w") as log:
             self.processes[name] = subprocess.Popen(self.command(name), stderr=log, env=environment)
@@ -209,6 +213,28 @@ class Cluster:
         assert self._sync_library
         (self.directory / "next.delay").write_text(str(round(seconds * 1e6)))
         (self.directory / "next.delay").replace(self.directory / f"{node}.delay")
+
+    @contextlib.contextmanager
+    def stalled_disk(self, node):
+        """Blocks each of a node's syncs until the context ends. Requires `slow_disks`."""
+        assert self._sync_library
+        control = self.directory / f"{node}.stall"
+        with open(control, "w") as locked:
+            fcntl.flock(locked, fcntl.LOCK_EX)
+            locked.write(str(self.data_dir(node)))
+            locked.flush()
+            try:
+                yield
+            finally:
+                control.unlink()
+
+    @contextlib.contextmanager
+    def paused(self, name):
+        self.pause(name)
+        try:
+            yield
+        finally:
+            self.resume(name)
 
     def restart(self, name):
         """Stops a process cleanly, and starts it again without waiting for it."""

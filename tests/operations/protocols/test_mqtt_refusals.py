@@ -1,0 +1,118 @@
+"""A publish that is refused or stalled does not stop its client from consuming."""
+
+import pytest
+
+from cluster import SingleProcess, eventually
+from monitoring import Scrape
+from mqtt_client import (CONNACK, PINGREQ, PINGRESP, PUBACK, PUBCOMP, PUBREC, PUBREL, V3, V5, Client, Closed, ack_packet,
+                         connect_packet, frame, options, subscribe_packet)
+from mqtt_fixtures import broker, payloads, shared_cluster  # noqa: F401 (fixtures)
+from mqtt_routers import connect, keep, queue_of, resume, send
+from small_disks import on_disks  # noqa: F401 (a fixture)
+
+SERVER_BUSY, QUOTA_EXCEEDED = 0x89, 0x97
+
+
+def dropped(cluster):
+    return Scrape(cluster, "r1")("segue_router_mqtt_discarded_messages_total", reason="no_space")
+
+
+def consume_despite_refusals(cluster, version, **login):
+    """The service publishes after its CONNACK, consumes until it is disconnected, and then resends."""
+    service = resume(cluster, "service", version=version, **login)
+    service.send_publish("status", "first", qos=1, retain=True, packet_id=1)
+    service.send_publish("status", "second", qos=2, packet_id=2)
+    service.send_publish("status", "third", qos=1, packet_id=3)
+    eventually(lambda: [one for one in cluster.get("connections") if one["state"] == "blocked"])
+    received = []
+    with pytest.raises(Closed):
+        while True:
+            received.append(service.message())
+    assert len(received) > 2 and not [packet for packet in service.pending if packet.type in (PUBACK, PUBREC)]
+    if version == V5:
+        assert service.pending[-1].reason == SERVER_BUSY
+
+    with resume(cluster, "service", version=version, **login) as service:
+        for packet_id, (value, qos) in enumerate([("first", 1), ("second", 2), ("third", 1)], 1):
+            assert service.publish("status", value, qos, packet_id=packet_id, dup=True).reason == 0
+        assert payloads(one for one in service.drain() if one.topic == "status") == ["first", "second", "third"]
+
+
+def fill(cluster, body, **login):
+    """Fills the session "service" until a QoS 0 message is dropped. Its backlog has QoS 1."""
+    service = keep(cluster, "service", **login)
+    service.subscribe("data", "status", qos=1)
+    service.disconnect()
+    before = dropped(cluster)
+    with connect(cluster, **login) as sensor:
+        for _ in range(5000):
+            if dropped(cluster) > before:
+                return sensor.ping()
+            sensor.send_publish("data", body, qos=1)
+            sensor.send_publish("data")
+            sensor.ping()
+    raise AssertionError("nothing is refused")
+
+
+@pytest.mark.not_sanitized("fills a disk")
+@pytest.mark.parametrize("version", [V3, V5])
+def test_a_client_that_publishes_can_empty_a_full_disk(on_disks, version):  # noqa: F811
+    cluster = on_disks(60, mqtt=True)
+    fill(cluster, bytes(128 << 10))
+    consume_despite_refusals(cluster, version)
+
+
+def test_a_client_of_mqtt_3_that_publishes_can_empty_a_full_virtual_host(broker):  # noqa: F811
+    broker.cluster.api("PUT", f"vhosts/{broker.vhost}", {"limits": {"max-bytes": 500_000}})
+    fill(broker.cluster, bytes(20_000), **broker.login)
+    with broker.connect() as client:
+        assert client.publish("status", qos=1).reason == QUOTA_EXCEEDED
+    consume_despite_refusals(broker.cluster, V3, **broker.login)
+
+
+def test_a_qos_2_message_that_one_queue_refuses_reaches_each_queue_once(make_cluster):
+    cluster = make_cluster(mqtt=True, settings={"shards": 2})
+    cluster.api("PUT", "policies/%2F/p", {"pattern": "^mqtt-subscription-full",
+                                         "definition": {"max-length": 1, "overflow": "reject-publish"}})
+    # Some of these share a shard with a full queue, and some do not.
+    healthy = [keep(cluster, f"healthy-{number}") for number in range(6)]
+    full = [keep(cluster, f"full-{number}") for number in range(2)]
+    for client in healthy + full:
+        client.subscribe("orders", qos=2)
+    for client in full:
+        client.disconnect()
+    send(cluster, "orders", "first")
+
+    def is_accepted():
+        with keep(cluster, "till", version=V3) as till:
+            try:
+                return till.publish("orders", "second", qos=2, packet_id=1, dup=True)
+            except Closed:
+                return False
+
+    for client in full:
+        assert not is_accepted() and not is_accepted()
+        cluster.api("DELETE", f"queues/%2F/{queue_of(client.client_id)}/contents")
+    assert is_accepted()
+    for client in healthy:
+        assert payloads(client.drain()) == ["first", "second"]
+    cluster.api("DELETE", "policies/%2F/p")
+    for client in full:
+        assert payloads(resume(cluster, client.client_id).drain()) == ["second"]
+
+
+def test_a_stalled_disk_does_not_stop_pings(make_cluster):
+    cluster = make_cluster(kind=SingleProcess, mqtt=True, slow_disks=True)
+    publisher, subscriber = keep(cluster, "publisher"), connect(cluster)
+    publisher.receive(PUBREC, open_id := publisher.send_publish("t", qos=2))
+    with cluster.stalled_disk("n1"):
+        publisher.send_publish("t", qos=2)
+        subscriber.send(subscribe_packet(V5, 1, [("t", options(1))]))
+        for client in (publisher, subscriber, publisher):
+            client.ping()
+        again = Client(cluster.address(listener="mqtt"), connect=False)
+        again.send(connect_packet(V5, "publisher", clean_start=False, session_expiry=3600) +
+                   ack_packet(V5, PUBREL, open_id) + frame(PINGREQ))
+        assert [again.receive().type for _ in range(2)] == [CONNACK, PINGRESP]
+    assert subscriber.receive().reasons == [1]
+    assert again.receive().type == PUBCOMP
