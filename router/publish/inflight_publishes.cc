@@ -59,6 +59,25 @@ v1::Error with_earlier_attempt(const PendingPublish& publish, v1::Error error) {
   return error;
 }
 
+// Returns true if the client resends one of the messages after a rejection. A synced batch can also
+// have messages with MQTT's QoS 0, which are not persistent and which nobody resends.
+bool will_be_resent(const PendingPublish& publish) {
+  v1::MessageBatch batch;
+  return publish.ledger->options().resends_in_order && !publish.wire.skips_sync() &&
+         batch.ParseFromString(publish.wire.batch()) &&
+         std::ranges::any_of(batch.headers(), [](const v1::MessageHeader& header) {
+           return header.properties().delivery_mode() == 2;
+         });
+}
+
+// Returns the error of an earlier publish that `publish` must not overtake, or null.
+const v1::Error* earlier_rejection(const PendingPublish& publish) {
+  const auto& rejections = publish.ledger->lasting_rejections;
+  if (rejections.empty() || publish.wire.skips_sync()) return nullptr;
+  const auto found = rejections.find(publish.shard());
+  return found == rejections.end() ? nullptr : &found->second;
+}
+
 }  // namespace
 
 InflightPublishes::InflightPublishes(ShardRoutes& routes, Duration timeout, const LoopTime& time,
@@ -171,9 +190,10 @@ void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
   publish->wire.set_batch_id(batch_id);
   if (fails_fast(backlog)) {
     report_throttle(backlog, *publish);
-    listener_.on_refused(*publish, refusal(backlog, *publish));
+    reject(*publish, refusal(backlog, *publish));
     return;
   }
+  if (const v1::Error* const error = earlier_rejection(*publish)) return reject(*publish, *error);
   PublishLedger& ledger = *publish->ledger;
   const bool expects_more =
       ledger.pipelining.on_publish(backlog.route->node, ledger.pending > 0, time_.now);
@@ -215,7 +235,13 @@ void InflightPublishes::pump(Peer& peer) {
       peer.runnable.pop_front();
       continue;
     }
-    PendingPublish& next = *backlog.pending.find(backlog.next_unsent)->second;
+    const auto found = backlog.pending.find(backlog.next_unsent);
+    PendingPublish& next = *found->second;
+    if (const v1::Error* const error = earlier_rejection(next)) {
+      reject(next, with_earlier_attempt(next, *error));
+      remove_unsent(backlog, found);
+      continue;
+    }
     if (!has_room(peer, window_cost(next))) return;
     peer.runnable.pop_front();
     send(backlog, next);
@@ -300,9 +326,15 @@ void InflightPublishes::on_refusal(Backlog& backlog, Pending::iterator found,
     keep_refused(backlog, *found->second);
   } else {
     const v1::Error reason = confirm.refused() ? with_full_disk(error, backlog.shard) : error;
-    listener_.on_refused(*found->second, with_earlier_attempt(*found->second, reason));
+    reject(*found->second, with_earlier_attempt(*found->second, reason));
     complete(backlog, found);
   }
+}
+
+void InflightPublishes::reject(const PendingPublish& publish, const v1::Error& error) {
+  if (is_temporary(error) && will_be_resent(publish))
+    publish.ledger->lasting_rejections.try_emplace(publish.shard(), error);
+  listener_.on_refused(publish, error);
 }
 
 void InflightPublishes::complete(Backlog& backlog, Pending::iterator found) {
@@ -346,7 +378,7 @@ void InflightPublishes::refuse_overtaken(Backlog& backlog, const PendingPublish&
       ++earlier;
       continue;
     }
-    listener_.on_refused(publish, refusal(backlog, publish));
+    reject(publish, refusal(backlog, publish));
     earlier = remove_unsent(backlog, earlier);
   }
 }
@@ -527,7 +559,7 @@ void InflightPublishes::refuse_unsent(Backlog& backlog, Duration waited) {
     }
     const TimePoint since = std::max(publish->second->waiting_since, backlog.last_reply_at);
     if (time_.now - since < waited) return;
-    listener_.on_refused(*publish->second, refusal(backlog, *publish->second));
+    reject(*publish->second, refusal(backlog, *publish->second));
     publish = remove_unsent(backlog, publish);
   }
 }

@@ -154,6 +154,8 @@ class InflightPublishes {
   void keep_refused(Backlog& backlog, PendingPublish& publish);
   void refuse_overtaken(Backlog& backlog, const PendingPublish& stored);
   void refuse_unsent(Backlog& backlog, Duration waited);
+  /// Reports to the listener that the publish has failed for good.
+  void reject(const PendingPublish& publish, const v1::Error& error);
   void complete(Backlog& backlog, Pending::iterator found);
   Pending::iterator remove_unsent(Backlog& backlog, Pending::iterator found);
   void mark_unsent(Backlog& backlog, PendingPublish& publish);

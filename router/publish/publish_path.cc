@@ -145,6 +145,7 @@ PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_b
 PublishLedger::Options PublishPath::ledger_options(const Session::Identity& identity) const {
   PublishLedger::Options options;
   options.session = identity.id;
+  options.resends_in_order = identity.dialect.resends_in_order;
   options.credit_bytes = limits_.publish_credit_bytes;
   options.max_unconfirmed = limits_.max_unconfirmed;
   options.max_batch_bytes = kBatchBytesPerCredit * limits_.publish_credit_bytes;

@@ -28,6 +28,9 @@ struct Dialect {
   /// RabbitMQ has a second session queue for QoS 0. A permission on that name also applies to the
   /// session's queue.
   bool accepts_qos0_permissions = false;
+  /// The client resends a persistent message that a shard has rejected, on its next connection. See
+  /// PublishLedger::Options::resends_in_order.
+  bool resends_in_order = false;
   /// The sessions are small and mostly idle, so their number may exceed MemoryShares::sessions().
   bool lightweight = false;
   /// The most bytes that each byte of a consumer's tag adds to a delivery. A consumer with a long

@@ -1,10 +1,12 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
 #include "common/base/clock.h"
+#include "common/base/ids.h"
 #include "common/base/range_set.h"
 #include "common/base/status.h"
 #include "router/base/ids.h"
@@ -32,6 +34,10 @@ class PublishLedger {
     std::uint64_t max_batch_bytes = 0;
     /// The publish window that the client was last told, or 0 if it does not observe one.
     std::uint64_t window_bytes = 0;
+    /// Once a shard has rejected a persistent message because it is full or unavailable, rejects
+    /// the later synced batches to that shard too. They would otherwise overtake the first one's
+    /// resend.
+    bool resends_in_order = false;
   };
 
   explicit PublishLedger(Options options)
@@ -120,6 +126,8 @@ class PublishLedger {
   /// batch counts once for each shard that it goes to.
   std::size_t pending = 0;
   PipeliningDetector pipelining;
+  /// The first rejection by each shard, for Options::resends_in_order.
+  std::map<ShardId, v1::Error> lasting_rejections;
   /// The memory, beyond credit, of this session's input that waits in RoutingScheduler.
   std::uint64_t waiting_bytes = 0;
 

@@ -20,6 +20,7 @@ inline constexpr ProtocolProfile kProfile{
                 .reports_timeouts = true,
                 .uses_internal_queues = true,
                 .accepts_qos0_permissions = true,
+                .resends_in_order = true,
                 .lightweight = true},
     // User properties are stored twice, and each takes more space as a header.
     .max_header_bytes = 1 << 20,

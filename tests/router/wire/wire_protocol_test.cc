@@ -19,7 +19,8 @@ class LineWriter : public OutputBuffer {
   }
 };
 
-constexpr ProtocolProfile kLineProfile{.name = "lines", .dialect = {}, .max_header_bytes = 1024};
+constexpr ProtocolProfile kLineProfile{
+    .name = "lines", .dialect = {.resends_in_order = true}, .max_header_bytes = 1024};
 
 /// The commands are "LOGIN user password", "PUBLISH queue body", "CONSUME queue", "ACK tag" and
 /// "QUIT".
@@ -73,6 +74,7 @@ class LineConnection final : public SessionConnection {
     } else if (command == "PUBLISH") {
       v1::MessageHeader header;
       header.set_routing_key(first);
+      header.mutable_properties()->set_delivery_mode(second == "transient" ? 1 : 2);
       context_.batches.add(1, ++published_, header.SerializeAsString(), second,
                            /*needs_sync=*/true);
     } else if (command == "CONSUME") {
@@ -186,6 +188,45 @@ TEST_F(WireProtocolTest, AnswersACloseAfterTheEarlierPublishes) {
   router->end_iteration();
   EXPECT_EQ(received(), "CONFIRMED 1\nBYE\n");
   EXPECT_TRUE(peer->closed);
+}
+
+v1::ShardConfirm& add_refusal(v1::NodeFrame& frame, const FakeNode::Publish& sent) {
+  v1::ShardConfirm& refusal = *frame.mutable_confirms()->add_confirms();
+  refusal.set_batch_id(sent.publish.batch_id());
+  refusal.mutable_error()->set_code(static_cast<std::uint32_t>(Code::kShardBlocked));
+  return refusal;
+}
+
+TEST_F(WireProtocolTest, LetsNoPublishOvertakeTheResendOfARejectedOne) {
+  send("LOGIN ann secret\nPUBLISH a 1\n");
+  advance(seconds(1));
+  send("PUBLISH a 2\n");
+  advance(seconds(1));
+  // The disk is full for the first publish. The node then refuses the second to keep the order.
+  const std::vector<FakeNode::Publish> sent = n1.publishes();
+  ASSERT_EQ(sent.size(), 2u);
+  v1::NodeFrame frame;
+  add_refusal(frame, sent[0]).set_refused(true);
+  add_refusal(frame, sent[1]);
+  from_node("n1", frame);
+  advance(seconds(1));
+  send("PUBLISH a 3\n");
+  advance(seconds(1));
+  EXPECT_TRUE(n1.publishes().empty());
+  EXPECT_EQ(received(), "WELCOME\nREJECTED 1\nREJECTED 2\nREJECTED 3\n");
+}
+
+TEST_F(WireProtocolTest, AcceptsPublishesAfterARejectedOneThatIsNotResent) {
+  send("LOGIN ann secret\nPUBLISH a transient\n");
+  advance(seconds(1));
+  v1::NodeFrame frame;
+  add_refusal(frame, n1.publishes().at(0)).set_refused(true);
+  from_node("n1", frame);
+  advance(seconds(1));
+  send("PUBLISH a 2\n");
+  advance(seconds(1));
+  EXPECT_EQ(n1.publishes().size(), 1u);
+  EXPECT_EQ(received(), "WELCOME\nREJECTED 1\n");
 }
 
 TEST_F(WireProtocolTest, RefusesAWrongPassword) {
