@@ -59,7 +59,7 @@ bool Reactor::run_iteration() {
   if (!draining_) more |= parts_.replicator.step();
   parts_.catalog.publish(now_);
   if (parts_.replicator.take_state_changed() || parts_.catalog.leads() != reported_leading_ ||
-      parts_.catalog.reaches_leader() != reported_reaching_leader_ ||
+      parts_.catalog.leader_may_be_active() != reported_reaching_leader_ ||
       parts_.catalog.vouched() != reported_vouched_) {
     report_state();
   }
@@ -139,7 +139,7 @@ void Reactor::report_state() {
   reported_leading_ = parts_.catalog.leads();
   state.set_leads_catalog(reported_leading_);
   state.set_catalog_is_slow(reported_leading_ && catalog_is_slow_);
-  reported_reaching_leader_ = parts_.catalog.reaches_leader();
+  reported_reaching_leader_ = parts_.catalog.leader_may_be_active();
   state.set_reaches_catalog_leader(reported_reaching_leader_);
   reported_vouched_ = parts_.catalog.vouched();
   state.set_vouched_catalog_index(reported_vouched_.value);

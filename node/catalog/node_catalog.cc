@@ -254,6 +254,14 @@ void NodeCatalog::limit_completions(TimePoint now) {
   feed().set_completion_limit(absent_routers_.completion_limit(now, isolated));
 }
 
+// A router that has lost the leader follows the catalog of every node. While a partition heals, a
+// router from the leader's side can connect first, and it does not follow this node.
+bool NodeCatalog::leader_may_be_active() const {
+  return reaches_leader() || std::ranges::any_of(peers_, [this](const auto& peer) {
+           return peer.second.kind == v1::PEER_KIND_ROUTER && !copy_.feed().applied_by(peer.first);
+         });
+}
+
 void NodeCatalog::on_peer_up(PeerId peer, const PeerIdentity& identity) {
   if (identity.kind != v1::PEER_KIND_ROUTER && identity.kind != v1::PEER_KIND_NODE) return;
   peers_[peer] = identity;

@@ -75,6 +75,8 @@ class NodeCatalog {
   const PartitionKeeper& partitions() const { return partitions_; }
   /// Returns true if this node leads the catalog, or has a link to the node that does.
   bool reaches_leader() const { return leads() || (follower_ && follower_->reaches_leader()); }
+  /// Returns true if reaches_leader(), or if a connected router may still reach the leader.
+  bool leader_may_be_active() const;
   /// Records a router's CatalogApplied.vouched_index.
   void on_vouched(CatalogIndex index) {
     vouched_ = index.value == 0 ? index : std::max(vouched_, index);

@@ -14,7 +14,7 @@ from amqp_client import Connection
 from cluster import eventually
 from cluster_helpers import outcome
 from monitoring import Scrape, request, wait_for
-from relays import start_behind_relays
+from relays import cut, start_behind_relays
 from test_replication_commands import wait_until_healthy
 
 
@@ -70,6 +70,24 @@ def test_a_cut_off_router_holds_publishes_until_it_is_back(make_cluster, relayed
     assert await_confirms(publisher, 2) == 2
     assert [good.get(on_leader).body for _ in range(2)] == [b"1", b"2"]
     eventually(lambda: request(cluster, "r2", "/readyz")[0] == 200)
+
+
+def test_a_cut_off_router_holds_publishes_while_only_the_other_router_is_back(make_cluster):
+    """The links of a partition return one by one. Here n2 sees r1 again, which has the leader's newer catalog."""
+    cluster = make_cluster(start=False, routers=2)
+    relays = start_behind_relays(cluster, {"n2": ["n1"], "r1": ["n2"], "r2": ["n1"]})
+    good, publisher = open_channel(cluster, "r1"), open_channel(cluster, "r2")
+    on_leader = queue_on(cluster, good, "n1")
+    with cut(relays[0], relays[2]):
+        with cut(relays[1]):
+            good.call(spec.Queue.Bind(queue=on_leader, exchange="amq.fanout"))
+            wait_for(cluster, "segue_router_node_up", 0, "r1", node="n2")
+            wait_for(cluster, "segue_router_node_up", 0, "r2", node="n1")
+        wait_for(cluster, "segue_router_node_up", 1, "r1", node="n2")
+        publisher.publish("", b"1", "amq.fanout")
+        time.sleep(2)  # until r2 no longer assumes the worst about n2's links
+    assert await_confirms(publisher, 1) == 1
+    assert good.ready(on_leader) == 1
 
 
 def test_a_cut_off_router_cannot_repeat_the_request_of_an_abandoned_mqtt_connection(make_cluster):
