@@ -5,8 +5,10 @@
 
 #include <malloc.h>
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <cstdlib>
 #include <new>
 
@@ -18,18 +20,28 @@ constexpr std::size_t kExtraBytes = 8;
 constexpr std::size_t kSizeClasses = 128;
 constexpr std::size_t kMaxCachedBytes = (kSizeClasses - 1) * kStepBytes + kExtraBytes;
 
+// A loop iteration that serves a hundred clients needs that many blocks of each small class at
+// once.
+constexpr std::size_t kMaxBlocks = 199;  // gives a FreeList an odd number of cache lines
+constexpr std::size_t kMaxBytesPerClass = 32 << 10;
+
 struct FreeList {
-  std::size_t count;
-  std::array<void*, 15> blocks;
+  std::uint32_t count;
+  std::uint32_t limit;
+  std::array<void*, kMaxBlocks> blocks;
 };
 
-// The cached blocks of each size class, at most 2 MiB in all. Only the main thread uses these
+// The cached blocks of each size class, at most 4 MiB in all. Only the main thread uses these
 // lists, so they need no lock.
 std::array<FreeList, kSizeClasses> free_lists;
 // The current thread caches the blocks that are smaller than this.
 thread_local std::size_t cached_below = 0;
 
 [[gnu::constructor]] void enable_for_main_thread() {
+  for (std::size_t size_class = 0; size_class < kSizeClasses; ++size_class) {
+    const std::size_t limit = kMaxBytesPerClass / (size_class * kStepBytes + kExtraBytes);
+    free_lists[size_class].limit = static_cast<std::uint32_t>(std::min(limit, kMaxBlocks));
+  }
   cached_below = kMaxCachedBytes + 1;
 }
 
@@ -58,8 +70,8 @@ void* operator new(std::size_t bytes) {
 void operator delete(void* block, std::size_t bytes) noexcept {
   if (bytes >= cached_below || block == nullptr) return std::free(block);
   FreeList& list = free_lists[size_class_for(bytes)];
-  const std::size_t count = list.count;
-  if (count == list.blocks.size()) return std::free(block);
+  const std::uint32_t count = list.count;
+  if (count == list.limit) return std::free(block);
   list.count = count + 1;
   list.blocks[count] = block;
 }

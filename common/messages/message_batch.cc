@@ -39,7 +39,7 @@ std::string without_extra_keys(std::string_view header) {
 
 Result<MessageBatchPtr> MessageBatch::parse(SharedBytes batch, SharedBytes bodies) {
   if (batch.size() > std::numeric_limits<std::int32_t>::max()) return bad("larger than 2 GiB");
-  auto parsed = std::shared_ptr<MessageBatch>(new MessageBatch());
+  auto parsed = std::make_shared<MessageBatch>(PrivateTag());
   parsed->serialized_ = std::move(batch);
   parsed->bodies_ = std::move(bodies);
   if (!parsed->read_columns()) {
@@ -147,7 +147,7 @@ std::int64_t MessageRun::min_own_expiration(std::uint32_t position, std::uint32_
 }
 
 std::size_t MessageBatch::memory_bytes() const {
-  return sizeof(*this) + serialized_.size() + bodies_.size() +
+  return sizeof(*this) + serialized_.size() + (bodies_.is_charged() ? 0 : bodies_.size()) +
          headers_.capacity() * sizeof(std::string_view) +
          header_index_.size() * sizeof(header_index_[0]) + offsets_.size() * sizeof(offsets_[0]) +
          expirations_.size() * sizeof(expirations_[0]) + times_.size() * sizeof(times_[0]);
@@ -202,7 +202,7 @@ void MessageBatchBuilder::add_body(SharedBytes body) {
   if (!bodies_.empty()) {
     SharedBytes& last = bodies_.back();
     if (last.owner() == body.owner() && last.data() + last.size() == body.data()) {
-      last = SharedBytes(last.owner(), last.data(), last.size() + body.size());
+      last = last.slice({last.data(), last.size() + body.size()});
       return;
     }
   }

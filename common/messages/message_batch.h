@@ -17,6 +17,8 @@ namespace segue {
 /// A parsed batch of messages whose bodies stay in the receive buffer. Immutable, so queues,
 /// deliveries and disk writes can share it across threads.
 class MessageBatch {
+  struct PrivateTag {};
+
  public:
   /// A header of at most this size is scanned again whenever one of its fields is needed.
   static constexpr std::size_t kSmallHeaderBytes = 512;
@@ -25,6 +27,8 @@ class MessageBatch {
   /// header. Returns FRAME_ERROR if the batch is empty, a header index is out of range, or the
   /// sizes do not add up to bodies.size().
   static Result<std::shared_ptr<const MessageBatch>> parse(SharedBytes batch, SharedBytes bodies);
+  /// Lets parse() allocate the batch together with its reference count.
+  explicit MessageBatch(PrivateTag) {}
 
   std::uint32_t count() const { return static_cast<std::uint32_t>(offsets_.size() - 1); }
   /// Returns a message's serialized MessageHeader. Valid for the lifetime of the batch.
@@ -37,6 +41,8 @@ class MessageBatch {
   std::string_view body(std::uint32_t message) const {
     return {bodies_.data() + offsets_[message], body_size(message)};
   }
+  /// Like body(), for a caller that may keep a large body without a copy.
+  BodyView body_view(std::uint32_t message) const { return {bodies_, body(message)}; }
   std::uint32_t body_size(std::uint32_t message) const {
     return static_cast<std::uint32_t>(offsets_[message + 1] - offsets_[message]);
   }
@@ -74,13 +80,13 @@ class MessageBatch {
   /// These return the buffers that were passed to parse().
   const SharedBytes& serialized() const { return serialized_; }
   const SharedBytes& bodies() const { return bodies_; }
-  /// Returns the approximate memory retained by the batch.
+  /// Returns the approximate memory retained by the batch, except for bodies that a MemoryAccount
+  /// counts.
   std::size_t memory_bytes() const;
 
  private:
   static constexpr std::uint64_t kStorageOverhead = 60;
 
-  MessageBatch() = default;
   /// Fills headers_, header_index_ and offsets_ from serialized_. Returns false on malformed or
   /// unusually encoded input.
   bool read_columns();

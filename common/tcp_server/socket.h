@@ -10,6 +10,7 @@
 #include "common/base/clock.h"
 #include "common/base/status.h"
 #include "common/sockets/borrowed_socket.h"
+#include "common/tcp_server/output_queue.h"
 
 namespace segue::tcp {
 
@@ -24,7 +25,9 @@ class Socket {
   virtual void read_until(std::uint64_t offset) = 0;
   /// Returns the number of bytes that the socket has taken at once, and queues the rest. The caller
   /// must bound the queue, with the help of kWritten events.
-  virtual std::size_t write(std::string bytes) = 0;
+  virtual std::size_t write(OutputQueue bytes) = 0;
+  /// Returns OutputQueue::memory_bytes() of the queued bytes.
+  virtual std::size_t memory_bytes() const { return 0; }
   /// Writes the queued bytes and discards input, until the client closes or two seconds have
   /// passed. With `end_output`, the client sees the end of its input right after those bytes.
   virtual void close(bool end_output) = 0;
@@ -46,10 +49,13 @@ struct SocketEvent {
     kBadProxy,      // `text` is the problem with a PROXY header; kClosed follows
     kSecured,       // `text` is the common name of the client's verified certificate, or empty
     kBadWebSocket,  // `text` is the problem with the upgrade or with a frame; the socket closes
-    kData,          // `text` has arrived
+    kData,          // data() has arrived
     kWritten,       // `bytes` more queued bytes have been written to the socket
     kClosed,        // always last; `text` is the reason if the TLS handshake has failed
   };
+
+  /// Returns the input of a kData event.
+  std::string_view data() const { return borrowed.empty() ? text : borrowed; }
 
   Type type;
   std::uint64_t id;  // unique among the sockets of one server
@@ -60,6 +66,8 @@ struct SocketEvent {
   std::function<Status()> verify_certificate = {};
   std::uint16_t client_port = 0;   // set in kProxied if the header names a client
   std::string_view protocol = {};  // set in kOpened, as passed to Server::listen()
+  /// Replaces `text` in a kData event, to save a copy. Valid only until the handler returns.
+  std::string_view borrowed = {};
 };
 
 }  // namespace segue::tcp

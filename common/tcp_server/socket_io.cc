@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 
 namespace segue::tcp {
@@ -32,6 +33,16 @@ SocketIo::Progress SocketIo::send(std::string_view bytes) const {
                      Next::kWritable);
 }
 
+SocketIo::Progress SocketIo::send(std::span<const std::string_view> pieces) const {
+  std::array<iovec, kMaxPieces> vectors;
+  msghdr message{};
+  message.msg_iov = vectors.data();
+  for (const std::string_view piece : pieces)
+    vectors.at(message.msg_iovlen++) = {const_cast<char*>(piece.data()), piece.size()};
+  return progress_of(::sendmsg(descriptor_, &message, MSG_DONTWAIT | MSG_NOSIGNAL),
+                     Next::kWritable);
+}
+
 SocketIo::Progress SocketIo::read(std::span<char> space) {
   if (tls_ == nullptr) return receive(space);
   begin_tls_call(space.size());
@@ -55,6 +66,21 @@ SocketIo::Progress SocketIo::write(std::string_view bytes) {
   return {total, Next::kNothing};
 }
 
+SocketIo::Progress SocketIo::write(std::span<const std::string_view> pieces) {
+  constexpr std::size_t kRecordBytes = SSL3_RT_MAX_PLAIN_LENGTH;
+  const std::string_view first = pieces.front();
+  if (pieces.size() == 1) return write(first);
+  if (tls_ == nullptr) return send(pieces);
+  // OpenSSL cannot gather, and each record costs a system call. So fill every record.
+  if (first.size() >= kRecordBytes)
+    return write(first.substr(0, first.size() / kRecordBytes * kRecordBytes));
+  std::array<char, kRecordBytes> record;
+  std::size_t size = 0;
+  for (const std::string_view piece : pieces)
+    size += piece.copy(record.data() + size, record.size() - size);
+  return write(std::string_view(record.data(), size));
+}
+
 const BIO_METHOD* SocketIo::socket_method() {
   static const BIO_METHOD* const kMethod = [] {
     BIO_METHOD* const method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "socket");
@@ -70,7 +96,7 @@ const BIO_METHOD* SocketIo::socket_method() {
     });
     BIO_meth_set_write(method, [](BIO* bio, const char* bytes, int size) {
       const SocketIo& io = *static_cast<SocketIo*>(BIO_get_data(bio));
-      const Progress done = io.send({bytes, static_cast<std::size_t>(size)});
+      const Progress done = io.send(std::string_view(bytes, static_cast<std::size_t>(size)));
       BIO_clear_retry_flags(bio);
       if (done.bytes == 0 && done.next != Next::kEnded) BIO_set_retry_write(bio);
       return done.bytes == 0 ? -1 : static_cast<int>(done.bytes);

@@ -28,6 +28,8 @@ class SocketIo {
   static constexpr std::size_t kMaxHandshakeInput = 32 << 10;
   /// The most memory that OpenSSL uses for such a handshake.
   static constexpr std::size_t kHandshakeMemory = 320 << 10;
+  /// The most pieces that one write() takes. That covers 256 KiB in frames of 4 KiB.
+  static constexpr std::size_t kMaxPieces = 128;
 
   /// What must happen before the same call can make further progress.
   enum class Next { kNothing, kReadable, kWritable, kEnded };
@@ -42,8 +44,11 @@ class SocketIo {
   SocketIo& operator=(const SocketIo&) = delete;
 
   Progress read(std::span<char> space);
-  /// After a partial write, the next call must pass the remaining bytes at the same address.
+  /// After a partial write, the next call must start with the remaining bytes.
   Progress write(std::string_view bytes);
+  /// Writes the first bytes of `pieces`, of which there must be between 1 and kMaxPieces. If the
+  /// result is kNothing, the next call can write more at once.
+  Progress write(std::span<const std::string_view> pieces);
   /// Makes `bytes` the next input from the socket.
   void put_back(std::string bytes) { early_input_ = std::move(bytes); }
 
@@ -60,6 +65,7 @@ class SocketIo {
   static const BIO_METHOD* socket_method();
   Progress receive(std::span<char> space);
   Progress send(std::string_view bytes) const;
+  Progress send(std::span<const std::string_view> pieces) const;
   /// Prepares a call to OpenSSL, which may then take about `input_bytes` from the socket.
   void begin_tls_call(std::size_t input_bytes);
   Next after_tls_call(int result) const;

@@ -7,7 +7,6 @@
 #include <sys/socket.h>
 
 #include <algorithm>
-#include <list>
 
 #include "common/tcp_server/websocket.h"
 
@@ -44,18 +43,15 @@ class SocketSet::Connection final : public Socket {
     watch();
   }
 
-  std::size_t write(std::string bytes) override {
+  std::size_t write(OutputQueue bytes) override {
     if (closing_ || broken_ || bytes.empty()) return 0;
-    // TLS requires that the first element stays at its address.
-    if (output_.size() > 1 && output_.back().size() + bytes.size() <= kTurnBytes) {
-      output_.back() += bytes;
-    } else {
-      output_.push_back(std::move(bytes));
-    }
-    const std::size_t written = socket_ != nullptr && output_.size() == 1 ? write_some() : 0;
+    const bool was_idle = output_.empty();
+    output_.add(std::move(bytes));
+    const std::size_t written = socket_ != nullptr && was_idle ? write_some() : 0;
     watch();
     return written;
   }
+  std::size_t memory_bytes() const override { return output_.memory_bytes(); }
 
   // Closing a socket with unread input resets the connection, which can discard the last output.
   // So the input is discarded until the client closes.
@@ -107,6 +103,7 @@ class SocketSet::Connection final : public Socket {
       set_.by_descriptor_.erase(socket_->descriptor());
     }
     socket_.reset();
+    output_.pop(output_.size());
     ended_ = closing_ = true;
   }
 
@@ -170,7 +167,8 @@ class SocketSet::Connection final : public Socket {
     before_read_ = done.next;
     received_ += done.bytes;
     if (done.bytes > 0) {
-      if (!closing_) emit({Type::kData, id_, set_.scratch_.substr(0, done.bytes)});
+      const std::string_view data(set_.scratch_.data(), done.bytes);
+      if (!closing_) emit({.type = Type::kData, .id = id_, .borrowed = data});
     } else if (done.next == Next::kEnded) {
       // A client that has sent close_notify may wait for ours (RFC 8446, section 6.1).
       if (output_.empty() && !broken_) socket_->io().end_output();
@@ -194,21 +192,20 @@ class SocketSet::Connection final : public Socket {
   std::size_t write_some() {
     std::size_t total = 0;
     while (!output_.empty() && total < kTurnBytes) {
-      const std::string_view rest = std::string_view(output_.front()).substr(sent_, kTurnBytes);
-      const auto [bytes, next] = socket_->io().write(rest);
+      const std::span<std::string_view> pieces = output_.peek(set_.pieces_, kTurnBytes);
+      std::size_t offered = 0;
+      for (const std::string_view piece : pieces) offered += piece.size();
+      const auto [bytes, next] = socket_->io().write(pieces);
       if (bytes == 0 && next == Next::kEnded) {
         broken_ = true;
-        output_.clear();
+        output_.pop(output_.size());
         schedule();
         return total;
       }
       total += bytes;
-      sent_ += bytes;
+      output_.pop(bytes);
       before_write_ = next == Next::kReadable ? next : Next::kWritable;
-      if (bytes < rest.size()) break;
-      if (sent_ < output_.front().size()) continue;
-      output_.pop_front();
-      sent_ = 0;
+      if (bytes < offered && next != Next::kNothing) break;
     }
     if (output_.empty() && !broken_ && std::exchange(ends_output_, false))
       socket_->io().end_output();
@@ -231,8 +228,7 @@ class SocketSet::Connection final : public Socket {
   bool ends_output_ = false;  // once the queued bytes are written
   bool broken_ = false;       // a write has failed, so the next turn is the last
   bool ended_ = false;
-  std::list<std::string> output_;
-  std::size_t sent_ = 0;  // of output_.front()
+  OutputQueue output_;
 };
 
 SocketSet::SocketSet(Mailbox& mailbox, Poller& poller, std::function<void(SocketEvent&)> handler)

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <atomic>
 #include <cstdint>
 #include <deque>
@@ -63,6 +64,7 @@ class SocketSet {
   std::deque<std::uint64_t> ready_;
   std::deque<std::pair<TimePoint, std::uint64_t>> lingering_;  // by deadline
   std::string scratch_;  // for reads, so that an idle connection needs no buffer of its own
+  std::array<std::string_view, SocketIo::kMaxPieces> pieces_;  // scratch space for writes
 };
 
 }  // namespace segue::tcp

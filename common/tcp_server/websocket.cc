@@ -34,27 +34,46 @@ bool is_complete_header(std::string_view header) {
          2 + length_field_bytes(second & kLengthBits) + (second & kMaskBit ? kMaskBytes : 0);
 }
 
-std::string make_frame(Opcode opcode, std::string_view data) {
+std::string frame_header(Opcode opcode, std::size_t data_bytes) {
   const std::size_t length =
-      data.size() > UINT16_MAX ? kLength64 : std::min<std::size_t>(data.size(), kLength16);
-  std::string frame = {static_cast<char>(kFinalBit | opcode), static_cast<char>(length)};
+      data_bytes > UINT16_MAX ? kLength64 : std::min<std::size_t>(data_bytes, kLength16);
+  std::string header = {static_cast<char>(kFinalBit | opcode), static_cast<char>(length)};
   for (std::size_t i = length_field_bytes(length); i-- > 0;)
-    frame += static_cast<char>(data.size() >> 8 * i);
-  frame += data;
-  return frame;
+    header += static_cast<char>(data_bytes >> 8 * i);
+  return header;
 }
 
-/// Ends a frame after each NUL and line feed, which is how a STOMP frame ends. Many clients expect
-/// one STOMP frame in each message, and some limit the size of a message.
-void append_text_frames(std::string& to, std::string_view output) {
+std::string make_frame(Opcode opcode, std::string_view data) {
+  return frame_header(opcode, data.size()).append(data);
+}
+
+void append_frame(OutputQueue& to, Opcode opcode, OutputQueue data) {
+  if (data.empty()) return;
+  to.add(frame_header(opcode, data.size()));
+  to.add(std::move(data));
+}
+
+/// Ends a frame after each NUL and line feed in the text, which is how a STOMP frame ends. Many
+/// clients expect one STOMP frame in each message, and some limit the size of a message.
+void append_text_frames(OutputQueue& to, OutputQueue output) {
   static constexpr std::string_view kEnd("\0\n", 2);
-  while (!output.empty()) {
-    const std::size_t end = std::min(output.find(kEnd), output.size());
-    const std::string_view message = output.substr(0, end + kEnd.size());
-    // A browser closes the connection if a text frame is not UTF-8.
-    to += make_frame(is_utf8(message) ? kText : kBinary, message);
-    output.remove_prefix(message.size());
+  OutputQueue message;
+  // A browser closes the connection if a text frame is not UTF-8.
+  Opcode opcode = kText;
+  for (auto& [text, body] : output.take_parts()) {
+    for (std::string_view rest = text; !rest.empty();) {
+      const std::size_t end = std::min(rest.find(kEnd), rest.size());
+      const std::string_view piece = rest.substr(0, end + kEnd.size());
+      rest.remove_prefix(piece.size());
+      if (!is_utf8(piece)) opcode = kBinary;
+      message.add(std::string(piece));
+      if (piece.ends_with(kEnd))
+        append_frame(to, std::exchange(opcode, kText), std::exchange(message, {}));
+    }
+    if (!is_utf8(body.view())) opcode = kBinary;
+    message.add(std::move(body));
   }
+  append_frame(to, opcode, std::move(message));
 }
 
 /// Unmasks `data`, and rotates `mask` so that it applies to the bytes that follow.
@@ -82,10 +101,10 @@ void WebSocket::on_event(SocketEvent& event) {
     if (event.bytes == 0) return;
   } else if (event.type == Event::kData) {
     std::string payload;
-    std::string_view input = event.text;
+    std::string_view input = event.data();
     if (state_ == State::kUpgrading) read_upgrade(input);
     while (state_ == State::kOpen && !input.empty()) read_frame(input, payload);
-    overhead_ += event.text.size() - payload.size();
+    overhead_ += event.data().size() - payload.size();
     flush();  // only a pong can be written here, because waiting payload has a kWritten ahead
     read_until(allowed_);
     if (!failure_.empty()) {
@@ -94,6 +113,7 @@ void WebSocket::on_event(SocketEvent& event) {
     }
     if (payload.empty()) return;
     event.text = std::move(payload);
+    event.borrowed = {};
   }
   handler_(event);
 }
@@ -165,20 +185,20 @@ bool WebSocket::begin_frame() {
   return state_ == State::kOpen;
 }
 
-std::size_t WebSocket::write(std::string bytes) {
+std::size_t WebSocket::write(OutputQueue bytes) {
   if (state_ != State::kOpen) return 0;
-  waiting_ = waiting_.empty() ? std::move(bytes) : std::move(waiting_) + bytes;
+  waiting_.add(std::move(bytes));
   return flush();
 }
 
 std::size_t WebSocket::flush() {
   if (unwritten_ > 0 || (waiting_.empty() && pong_.empty())) return 0;
   unwritten_payload_ = waiting_.size();
-  std::string frames = std::exchange(pong_, {});
+  OutputQueue frames = std::exchange(pong_, {});
   if (options_->is_text) {
     append_text_frames(frames, std::exchange(waiting_, {}));
-  } else if (!waiting_.empty()) {
-    frames = std::move(frames) + make_frame(kBinary, std::exchange(waiting_, {}));
+  } else {
+    append_frame(frames, kBinary, std::exchange(waiting_, {}));
   }
   unwritten_ = frames.size();
   return count_written(inner_.write(std::move(frames)));

@@ -22,7 +22,10 @@ class WebSocket final : public Socket {
   void on_event(SocketEvent& event);
 
   void read_until(std::uint64_t offset) override;
-  std::size_t write(std::string bytes) override;
+  std::size_t write(OutputQueue bytes) override;
+  std::size_t memory_bytes() const override {
+    return waiting_.memory_bytes() + inner_.memory_bytes();
+  }
   /// Sends a Close frame, after which the output always ends.
   void close(bool end_output) override;
   void abort() override { inner_.abort(); }
@@ -62,7 +65,7 @@ class WebSocket final : public Socket {
   // accounting independent of the number of frames.
   std::size_t unwritten_ = 0;
   std::size_t unwritten_payload_ = 0;
-  std::string waiting_;  // the payload of the next frame
+  OutputQueue waiting_;  // the payload of the next frame
   std::string pong_;     // answers only the latest ping, which bounds the cost of a flood
 };
 

@@ -29,7 +29,7 @@ constexpr std::size_t kCopyBelow = 4096;
 
 // These limits keep a slow peer from tying up memory. A zero-copy send of a slice keeps its entire
 // buffer allocated. So once a peer has more than kLagging bytes queued, slices smaller than
-// kCopyOfLaggingBelow are copied.
+// kCopyOfLaggingBelow are copied, unless they make up most of their buffer.
 constexpr std::uint64_t kLagging = 256 << 10;
 constexpr std::size_t kCopyOfLaggingBelow = 256 << 10;
 
@@ -82,7 +82,7 @@ zmq::message_t frame_of(const std::vector<SharedBytes>& chunks,
                         const ZmqSocket::ByteCounter& counted) {
   const std::size_t copy_below =
       counted != nullptr && *counted > kLagging ? kCopyOfLaggingBelow : kCopyBelow;
-  if (chunks.size() == 1 && chunks[0].size() >= copy_below) {
+  if (chunks.size() == 1 && (chunks[0].size() >= copy_below || chunks[0].is_worth_sharing())) {
     return shared_frame(chunks[0].data(), chunks[0].size(), chunks[0].owner(), counted);
   }
   std::size_t size = 0;
@@ -122,10 +122,8 @@ ZmqSocket::Origin origin_of(const zmq::message_t& frame) {
 }
 
 SharedBytes bytes_of(zmq::message_t frame) {
-  auto owner = std::make_shared<zmq::message_t>(std::move(frame));
-  const void* data = owner->data();
-  const std::size_t size = owner->size();
-  return SharedBytes(std::move(owner), data, size);
+  const std::size_t size = frame.size();
+  return SharedBytes::adopt(std::move(frame), size);
 }
 
 }  // namespace

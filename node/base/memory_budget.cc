@@ -9,39 +9,29 @@ namespace {
 
 constexpr std::size_t kCopyBelow = 8 << 10;
 
-}  // namespace
+struct ChargedCopy {
+  const char* data() const { return bytes.data(); }
+  std::size_t size() const { return bytes.size(); }
 
-template <typename Held>
-struct MemoryBudget::Holder {
-  Holder(Held value, std::uint64_t size, Counter counter)
-      : held(std::move(value)), bytes(size), used(std::move(counter)) {
-    used->fetch_add(bytes, std::memory_order_relaxed);
-  }
-  ~Holder() { used->fetch_sub(bytes, std::memory_order_relaxed); }
-  Holder(const Holder&) = delete;
-  Holder& operator=(const Holder&) = delete;
-
-  const Held held;
-  const std::uint64_t bytes;
-  const Counter used;
+  std::string bytes;
+  MemoryAccount::Charge charge;
 };
 
-SharedBytes MemoryBudget::track(SharedBytes bytes, std::size_t extra) {
+}  // namespace
+
+SharedBytes MemoryBudget::track(const SharedBytes& bytes, std::size_t extra) {
   const std::size_t size = bytes.size();
-  if (size <= kCopyBelow) {
-    auto holder =
-        std::make_shared<const Holder<std::string>>(std::string(bytes.view()), size + extra, used_);
-    const char* data = holder->held.data();
-    return SharedBytes(std::move(holder), data, size);
-  }
-  const char* data = bytes.data();
-  auto holder = std::make_shared<const Holder<SharedBytes>>(std::move(bytes), size + extra, used_);
-  return SharedBytes(std::move(holder), data, size);
+  // The limits on parts of the budget, such as the retained log, go by the sizes of the slices.
+  // They would not hold if a slice could keep many times its size alive.
+  if (size > kCopyBelow && 2 * size >= bytes.owner()->allocated_bytes)
+    return account_.charge(bytes, extra);
+  return SharedBytes::adopt(ChargedCopy{std::string(bytes.view()), {account_, size + extra}}, size);
 }
 
 MessageBatchPtr MemoryBudget::track(MessageBatchPtr batch, std::size_t bytes) {
   const MessageBatch* raw = batch.get();
-  auto holder = std::make_shared<const Holder<MessageBatchPtr>>(std::move(batch), bytes, used_);
+  auto holder = std::make_shared<const std::pair<MessageBatchPtr, MemoryAccount::Charge>>(
+      std::move(batch), MemoryAccount::Charge(account_, bytes));
   return MessageBatchPtr(std::move(holder), raw);
 }
 

@@ -1,11 +1,11 @@
 #pragma once
 
 #include <algorithm>
-#include <atomic>
 #include <cstdint>
 #include <memory>
 
 #include "common/base/bytes.h"
+#include "common/base/memory_account.h"
 #include "common/messages/message_batch.h"
 #include "node/base/memory_shares.h"
 #include "storage/api/message_store.h"
@@ -23,13 +23,12 @@ class MemoryBudget {
   /// The memory with which a queue refers to one run of consecutive messages in a batch.
   static constexpr std::size_t kBytesPerRun = 72;
 
-  explicit MemoryBudget(std::uint64_t limit)
-      : shares_{limit}, used_(std::make_shared<std::atomic<std::uint64_t>>(0)) {}
+  explicit MemoryBudget(std::uint64_t limit) : shares_{limit} {}
 
   /// Returns a buffer with the contents of `bytes` that counts against the budget until it is
-  /// released. `extra` is overhead to count on top of its size. A small buffer is copied, so that
-  /// it does not keep an entire network frame in memory.
-  SharedBytes track(SharedBytes bytes, std::size_t extra);
+  /// released. `extra` is overhead to count on top of it. A slice that is small, or less than half
+  /// of its buffer, is copied. For any other, the entire buffer counts.
+  SharedBytes track(const SharedBytes& bytes, std::size_t extra);
   /// Returns a pointer to `batch` that counts `bytes` against the budget until it is released.
   MessageBatchPtr track(MessageBatchPtr batch, std::size_t bytes);
   /// Charges messages read from disk to the budget. Returns a copy of `loaded` whose batches stay
@@ -37,8 +36,8 @@ class MemoryBudget {
   storage::LoadedMessages tracked(const storage::LoadedMessages& loaded);
 
   /// add() and remove() account for memory other than message buffers, such as deduplication ids.
-  void add(std::uint64_t bytes) { used_->fetch_add(bytes, std::memory_order_relaxed); }
-  void remove(std::uint64_t bytes) { used_->fetch_sub(bytes, std::memory_order_relaxed); }
+  void add(std::uint64_t bytes) { account_.add(bytes); }
+  void remove(std::uint64_t bytes) { account_.remove(bytes); }
 
   /// Derives the size of the metadata from the memory in use by the whole process.
   void set_process_bytes(std::uint64_t bytes);
@@ -50,7 +49,7 @@ class MemoryBudget {
   /// Returns the memory limit of the process, in bytes.
   std::uint64_t limit() const { return shares_.limit; }
   const MemoryShares& shares() const { return shares_; }
-  std::uint64_t used() const { return used_->load(std::memory_order_relaxed); }
+  std::uint64_t used() const { return account_.used(); }
   bool should_spill() const { return used() > shares_.spill_watermark(); }
   /// Returns the number of bytes to free to get comfortably below the spill threshold.
   std::uint64_t surplus() const {
@@ -60,12 +59,8 @@ class MemoryBudget {
   bool below_unblock_watermark() const { return used() < shares_.unblock_watermark(); }
 
  private:
-  using Counter = std::shared_ptr<std::atomic<std::uint64_t>>;
-  template <typename Held>
-  struct Holder;
-
   MemoryShares shares_;
-  Counter used_;
+  MemoryAccount account_;
 };
 
 }  // namespace segue::node

@@ -51,7 +51,8 @@ Session& SessionCore::create(Session::Identity identity, bool observes_window,
   PublishLedger::Options ledger = paths_.publish.ledger_options(identity);
   if (observes_window) ledger.window_bytes = kInitialWindowBytes / (sessions_.size() + 1);
   return sessions_.add(std::make_unique<Session>(std::move(identity), std::move(ledger),
-                                                 std::move(output), time_, ended_));
+                                                 std::move(output), time_, ended_,
+                                                 sessions_.shared_bodies()));
 }
 
 void SessionCore::log_in(Session& session, Credentials credentials, CatalogIndex index) {

@@ -54,13 +54,15 @@ void MemoryGovernor::review() {
   input_bytes_ = 0;
   ticks_ = 0;
   held_ = sessions_.idle_bytes();
+  std::uint64_t shared = 0;
   std::vector<std::pair<Session*, std::uint64_t>> idle;
   std::vector<Session*> publishers;
   std::vector<BulkWindow::Publisher> published;  // parallel to `publishers`
   sessions_.for_each_active([&](Session& session) {
     if (!session.open() || session.ended()) return;
-    const std::uint64_t bytes = bytes_held_by(session);
+    const std::uint64_t bytes = own_bytes_of(session);
     held_ += bytes;
+    shared += session.shared_bytes();
     PublishLedger& ledger = *session.ledger();
     if (ledger.recent_bytes > 0 || ledger.unconfirmed() > 0) {
       ledger.report_throttle(ledger.current_limit(), time_.now);
@@ -70,6 +72,9 @@ void MemoryGovernor::review() {
       idle.emplace_back(&session, bytes);
     }
   });
+  // Each shared body counts once. The account also has those of sessions that have already ended,
+  // and closing others would not release them any sooner.
+  held_ += std::min(shared, sessions_.shared_bodies().used());
   for (const auto& [session, bytes] : idle) sessions_.set_idle(*session, bytes);
   if (const auto measured = std::exchange(measured_, std::nullopt)) {
     other_bytes_ = left_after(*measured, held_);
@@ -88,7 +93,7 @@ void MemoryGovernor::review() {
   }
 }
 
-std::uint64_t MemoryGovernor::bytes_held_by(const Session& session) const {
+std::uint64_t MemoryGovernor::own_bytes_of(const Session& session) const {
   return session.ledger()->held_bytes() + deliveries_.held_bytes(session) +
          session.output().unsent_bytes();
 }
@@ -97,7 +102,8 @@ void MemoryGovernor::shed(std::uint64_t excess) {
   std::vector<std::pair<std::uint64_t, Session*>> holders;
   sessions_.for_each([&](Session& session) {
     if (!session.open() || session.ended()) return;
-    if (const std::uint64_t bytes = bytes_held_by(session)) holders.emplace_back(bytes, &session);
+    const std::uint64_t bytes = own_bytes_of(session) + session.shared_bytes();
+    if (bytes > 0) holders.emplace_back(bytes, &session);
   });
   // Among sessions whose sizes are within about 3 %, close the newest. Clients that reconnect then
   // cannot displace the transfers that are about to finish.

@@ -53,8 +53,10 @@ class MemoryGovernor {
   /// Adjusts the publish windows, notes which are full, and enforces the budget. Visits the
   /// sessions that are not idle.
   void review();
-  std::uint64_t bytes_held_by(const Session& session) const;
-  /// Closes the largest sessions until they have released `excess` bytes.
+  /// Returns the memory that the session holds, except for Session::shared_bytes().
+  std::uint64_t own_bytes_of(const Session& session) const;
+  /// Closes the largest sessions until they have released `excess` bytes. If other sessions share
+  /// their bodies, the next review finds the excess again.
   void shed(std::uint64_t excess);
   /// Closes the newest of the lightweight sessions beyond MemoryShares::sessions(), to free the
   /// memory that no session reports, such as the buffers of TLS.

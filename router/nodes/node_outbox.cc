@@ -10,8 +10,6 @@ using Kind = v1::PeerFrame::BodyCase;
 
 // The target frame size: large enough to amortize per-frame costs, and far below the frame limit.
 constexpr std::size_t kFrameBytes = 1 << 20;
-// Bodies of at least this size get a frame of their own, which avoids copying them.
-constexpr std::size_t kMinZeroCopyBytes = 64 << 10;
 // A delayed ack is sent along with a publish once it has waited for kMinSettleDelay. Without a
 // publish, it is sent after kMaxSettleDelay.
 constexpr Duration kMinSettleDelay = std::chrono::milliseconds(3);
@@ -50,7 +48,8 @@ NodeOutbox::Frame& NodeOutbox::frame_for(Kind kind, std::size_t bytes,
 
 void NodeOutbox::publish(const v1::ShardPublish& publish, const SharedBytes& bodies,
                          CatalogIndex required_index, std::uint64_t pairs) {
-  const bool own_frame = bodies.size() >= kMinZeroCopyBytes;
+  // Joining large bodies with others would copy them.
+  const bool own_frame = bodies.size() >= kMinSharedBytes;
   const std::size_t bytes = own_frame ? kFrameBytes
                                       : bodies.size() + publish.batch().size() +
                                             std::size_t{8} * publish.targets_size() + 2 * pairs;

@@ -3,12 +3,14 @@
 namespace segue::router {
 
 Session::Session(Identity identity, PublishLedger::Options ledger,
-                 std::unique_ptr<SessionOutput> output, const LoopTime& time, EndedList& ended)
+                 std::unique_ptr<SessionOutput> output, const LoopTime& time, EndedList& ended,
+                 MemoryAccount& shared_bodies)
     : identity_(std::move(identity)),
       ledger_(std::make_shared<PublishLedger>(std::move(ledger))),
       output_(std::move(output)),
       time_(time),
-      ended_list_(ended) {}
+      ended_list_(ended),
+      shared_bodies_(shared_bodies) {}
 
 v1::SessionDescription Session::describe() const {
   v1::SessionDescription description;
@@ -31,15 +33,26 @@ void Session::check_sent(bool sent) {
   if (!sent) drop(Status(Code::kConnectionForced, "the client disconnected or stopped reading"));
 }
 
+SharedBytes Session::charge(const SharedBytes& bodies) {
+  if (own_bodies_ == nullptr) own_bodies_ = std::make_unique<MemoryAccount>();
+  return own_bodies_->charge(shared_bodies_.charge(bodies));
+}
+
 void Session::send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) {
   wake();
-  if (!ended_) check_sent(output_->send(frame, body));
+  if (ended_) return;
+  if (body == nullptr || body->size() != 1 || !body->front().is_worth_sharing())
+    return check_sent(output_->send(frame, body));
+  const std::vector<SharedBytes> charged{charge(body->front())};
+  check_sent(output_->send(frame, &charged));
 }
 
 void Session::deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies, std::uint32_t count) {
   wake();
   delivered_ += count;
-  if (!ended_) check_sent(output_->deliver(frame, bodies));
+  if (ended_) return;
+  if (!bodies.is_worth_sharing()) return check_sent(output_->deliver(frame, bodies));
+  check_sent(output_->deliver(frame, charge(bodies)));
 }
 
 void Session::end(Status reason, bool notify) {

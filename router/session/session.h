@@ -12,6 +12,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/loop_time.h"
+#include "common/base/memory_account.h"
 #include "common/base/status.h"
 #include "common/sockets/borrowed_socket.h"
 #include "router/base/ids.h"
@@ -56,8 +57,10 @@ class Session {
   /// Collects the ended sessions that await destruction. Must outlive the session.
   using EndedList = std::vector<SessionId>;
 
+  /// `shared_bodies` counts the large bodies in the output of all sessions, and must outlive this
+  /// one.
   Session(Identity identity, PublishLedger::Options ledger, std::unique_ptr<SessionOutput> output,
-          const LoopTime& time, EndedList& ended);
+          const LoopTime& time, EndedList& ended, MemoryAccount& shared_bodies);
 
   const Identity& identity() const { return identity_; }
   const Dialect& dialect() const { return identity_.dialect; }
@@ -141,6 +144,9 @@ class Session {
   /// These send output to the client. They do nothing once the session has ended.
   void send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body = nullptr);
   void deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies, std::uint32_t count);
+  /// Returns the memory of the large bodies to which the output still refers. Other sessions may
+  /// refer to the same ones.
+  std::uint64_t shared_bytes() const { return own_bodies_ == nullptr ? 0 : own_bodies_->used(); }
   /// Returns the number of messages sent to the session's consumers.
   std::uint64_t delivered() const { return delivered_; }
 
@@ -165,6 +171,8 @@ class Session {
  private:
   void end(Status reason, bool notify);
   void check_sent(bool sent);
+  /// Returns `bodies`, which count in both accounts for as long as the output refers to them.
+  SharedBytes charge(const SharedBytes& bodies);
 
   Identity identity_;
   Principal principal_;
@@ -177,6 +185,8 @@ class Session {
   const std::unique_ptr<SessionOutput> output_;
   const LoopTime& time_;
   EndedList& ended_list_;
+  MemoryAccount& shared_bodies_;
+  std::unique_ptr<MemoryAccount> own_bodies_;  // null until the first large body
   std::function<void()> on_wake_;
   ReplyQueue reply_queue_;
   Reads audited_reads_;

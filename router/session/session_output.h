@@ -33,7 +33,7 @@ class SessionOutput {
   /// Reports that the login waits for the catalog, for at most `limit`.
   virtual void on_login_delayed(Duration /*limit*/) {}
   /// Returns the memory used by output that the client has not read yet, and by any other buffers
-  /// of the protocol.
+  /// of the protocol. Leaves out Session::shared_bytes().
   virtual std::uint64_t unsent_bytes() const { return 0; }
   /// Returns true if unsent_bytes() is 0, and will stay 0 until the next Session::wake().
   virtual bool is_idle() const { return false; }

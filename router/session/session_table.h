@@ -60,12 +60,16 @@ class SessionTable {
   /// Requires that `visit` neither wakes a session nor calls set_idle().
   void for_each_active(const std::function<void(Session&)>& visit) const;
 
+  /// Counts the large bodies in the output of all sessions, each buffer once.
+  MemoryAccount& shared_bodies() { return shared_bodies_; }
+
  private:
   /// Returns a number that orders a producer's sessions, like Kafka's producer epoch. It is the
   /// Unix time in milliseconds followed by a 20-bit counter, so it also increases across routers if
   /// their clocks agree.
   std::uint64_t next_producer_epoch(std::int64_t wall_ms);
 
+  MemoryAccount shared_bodies_;
   std::uint64_t next_id_;
   std::uint64_t last_producer_epoch_ = 0;
   std::unordered_map<SessionId, std::unique_ptr<Session>> by_id_;

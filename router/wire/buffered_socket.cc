@@ -11,19 +11,17 @@ constexpr std::uint64_t kMaxReadAhead = 512 << 10;
 
 }  // namespace
 
-void InputBuffer::add(std::string bytes) {
+void InputBuffer::add(std::string_view bytes) {
+  if (!shared_.empty()) copy_unread();
   received_ += bytes.size();
-  if (buffer_.empty()) {
-    buffer_ = std::move(bytes);
-  } else {
-    buffer_ += bytes;
-  }
+  append_towards(buffer_, bytes, position_ + awaited_bytes_);
 }
 
-void InputBuffer::compact() {
-  if (position_ == 0) return;
-  std::string rest = buffer_.substr(std::exchange(position_, 0));
+void InputBuffer::copy_unread() {
+  std::string rest(unread());
   buffer_.swap(rest);
+  shared_ = {};
+  position_ = 0;
 }
 
 BufferedSocket::BufferedSocket(const tcp::SocketEvent& opened, const WireServices& services,
@@ -41,7 +39,7 @@ BufferedSocket::BufferedSocket(const tcp::SocketEvent& opened, const WireService
 void BufferedSocket::on_event(tcp::SocketEvent& event) {
   using Type = tcp::SocketEvent::Type;
   if (event.type == Type::kData) {
-    input_.add(std::move(event.text));
+    input_.add(event.data());
     link_.on_memory_changed();
   } else if (event.type == Type::kWritten) {
     output_.written_ += event.bytes;
@@ -94,11 +92,12 @@ void BufferedSocket::write_ahead(std::string frame) {
 }
 
 std::size_t BufferedSocket::flush() {
-  if (output_.buffer_.empty() || output_.held_) return 0;
-  return write(std::exchange(output_.buffer_, {}));
+  if (output_.offset() == output_.taken_ || output_.held_) return 0;
+  output_.earlier_.add(std::exchange(output_.buffer_, {}));
+  return write(std::exchange(output_.earlier_, {}));
 }
 
-std::size_t BufferedSocket::write(std::string bytes) {
+std::size_t BufferedSocket::write(tcp::OutputQueue bytes) {
   last_output_at_ = services_.time.now;
   output_.taken_ += bytes.size();
   const std::size_t written = socket_->write(std::move(bytes));

@@ -17,14 +17,20 @@ inline constexpr std::uint64_t kMaxOutputAfterSession = 256 << 10;
 /// The bytes that a client has sent. Views stay valid until the next add() or compact().
 class InputBuffer {
  public:
-  void add(std::string bytes);
-  std::string_view unread() const { return std::string_view(buffer_).substr(position_); }
+  void add(std::string_view bytes);
+  std::string_view unread() const { return content().substr(position_); }
   /// Returns the next `count` bytes, or nullopt if fewer have arrived. The socket is then read
   /// until they have, so the caller must limit `count`.
   std::optional<std::string_view> peek(std::size_t count) {
     awaited_bytes_ = count;
-    if (buffer_.size() - position_ < count) return std::nullopt;
-    return std::string_view(buffer_.data() + position_, count);
+    if (unread().size() < count) return std::nullopt;
+    return unread().substr(0, count);
+  }
+  /// Returns `part` of the input as a body. A large one can then be kept without a copy.
+  BodyView body(std::string_view part) {
+    if (part.size() >= kMinSharedBytes && shared_.empty())
+      shared_ = SharedBytes::from(std::exchange(buffer_, {}));
+    return {shared_, part};
   }
   /// Requires that `count` bytes are unread.
   void consume(std::size_t count) {
@@ -32,17 +38,24 @@ class InputBuffer {
     awaited_bytes_ = 0;
   }
   /// Frees the input that has been consumed.
-  void compact();
+  void compact() {
+    if (position_ > 0) copy_unread();
+  }
 
   /// These count the bytes since the connection began.
   std::uint64_t received() const { return received_; }
-  std::uint64_t consumed() const { return received_ - (buffer_.size() - position_); }
+  std::uint64_t consumed() const { return received_ - unread().size(); }
   /// Returns the count of the last peek(), or 0 after consume().
   std::size_t awaited_bytes() const { return awaited_bytes_; }
-  std::size_t memory_bytes() const { return buffer_.empty() ? 0 : buffer_.capacity(); }
+  std::size_t memory_bytes() const { return buffer_.empty() ? shared_.size() : buffer_.capacity(); }
 
  private:
+  std::string_view content() const { return shared_.empty() ? buffer_ : shared_.view(); }
+  /// Moves the unread input to a new `buffer_`.
+  void copy_unread();
+
   std::string buffer_;
+  SharedBytes shared_;  // replaces buffer_ after body(), until the input changes
   std::size_t position_ = 0;
   std::uint64_t received_ = 0;
   std::size_t awaited_bytes_ = 0;
@@ -60,17 +73,37 @@ class OutputBuffer {
   /// Prepares for `bytes` more of output.
   void reserve(std::size_t bytes) { buffer_.reserve(buffer_.size() + bytes); }
   /// Returns the number of bytes appended since the connection began.
-  std::uint64_t offset() const { return taken_ + buffer_.size(); }
+  std::uint64_t offset() const { return taken_ + earlier_.size() + buffer_.size(); }
   /// Returns how many of them have not been written to the socket.
   std::uint64_t unwritten_bytes() const { return offset() - written_; }
 
  protected:
+  /// Appends a body or a part of one. A large body that the session's account counts is not copied,
+  /// and `buffer_` then starts again after it.
+  void append_body(BodyView body) {
+    // A shorter part, as in AMQP 1.0's smallest frames, takes less memory as a copy.
+    constexpr std::size_t kMinPartBytes = 1024;
+    const SharedBytes* const source = body.source();
+    if (source != nullptr && source->is_charged() && body.size() >= kMinPartBytes) {
+      earlier_.add(std::exchange(buffer_, {}));
+      earlier_.add(source->slice(body.view()));
+    } else {
+      buffer_ += body.view();
+    }
+  }
+  /// Drops the output that has not been passed to the socket yet.
+  void discard_unflushed() {
+    earlier_ = {};
+    buffer_.clear();
+  }
+
   std::string buffer_;
 
  private:
   friend class BufferedSocket;
 
-  std::uint64_t taken_ = 0;  // passed to the socket, which queues what it cannot write
+  tcp::OutputQueue earlier_;  // precedes buffer_
+  std::uint64_t taken_ = 0;   // passed to the socket, which queues what it cannot write
   std::uint64_t written_ = 0;
   bool muted_ = false;
   bool held_ = false;
@@ -99,6 +132,11 @@ class BufferedSocket {
   void allow_input(const Session* session);
   /// Returns true if the socket is not read, because too much input is unconsumed.
   bool input_paused() const { return input_.received() >= allowed_; }
+  /// Returns the memory of the input and the output, except for Session::shared_bytes().
+  std::uint64_t memory_bytes() const {
+    return input_.memory_bytes() + output_.earlier_.memory_bytes() + output_.buffer_.size() +
+           socket_->memory_bytes();
+  }
 
   /// Writes a complete frame ahead of the output that has not been flushed, even if that is held.
   void write_ahead(std::string frame);
@@ -135,7 +173,7 @@ class BufferedSocket {
   Status verify_certificate() { return verify_ ? std::exchange(verify_, {})() : Status(); }
 
  private:
-  std::size_t write(std::string bytes);
+  std::size_t write(tcp::OutputQueue bytes);
 
   const std::shared_ptr<tcp::Socket> socket_;
   const WireServices& services_;

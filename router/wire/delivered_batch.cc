@@ -19,8 +19,7 @@ Result<DeliveredBatch> DeliveredBatch::parse(v1::RawDeliver& raw, const SharedBy
       serialized = {};
     std::string().swap(*result.flags_.mutable_messages());
   }
-  auto messages =
-      MessageBatch::parse({batch.owner(), serialized.data(), serialized.size()}, bodies);
+  auto messages = MessageBatch::parse(batch.slice(serialized), bodies);
   if (!messages) return Status(Code::kInternalError, messages.status().message());
   result.messages_ = *std::move(messages);
   return result;

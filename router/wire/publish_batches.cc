@@ -27,9 +27,10 @@ bool PublishBatches::fits(std::uint64_t bytes) const {
 }
 
 void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::string_view header,
-                         std::string_view body, bool needs_sync) {
+                         BodyView body, bool needs_sync) {
   const std::uint64_t bytes = kMessageCost + header.size() + body.size();
-  if (!fits(bytes)) flush();
+  const bool is_large = body.size() >= kMinSharedBytes;
+  if (is_large || !open_large_body_.empty() || !fits(bytes)) flush();
   if (open_run_.unanswered > 0 && open_run_.channel != channel) {
     runs_.emplace_hint(runs_.end(), next_seq_ - 1, std::exchange(open_run_, {}));
   }
@@ -37,14 +38,18 @@ void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::strin
   ++open_run_.unanswered;
   ++next_seq_;
   open_.add_header(header, body.size());
-  open_bodies_ += body;
+  if (is_large) {
+    open_large_body_ = body.keep();
+  } else {
+    open_bodies_ += body.view();
+  }
   open_bytes_ += bytes;
   open_needs_sync_ |= needs_sync;
 }
 
 void PublishBatches::add_retained(ChannelNumber channel, std::uint64_t number,
                                   std::string_view copy_header, std::string_view header,
-                                  std::string_view body, bool needs_sync) {
+                                  BodyView body, bool needs_sync) {
   add(channel, number, copy_header, body, needs_sync);
   open_copies_.resize(open_.count());
   open_copies_.back() = true;
@@ -61,7 +66,8 @@ void PublishBatches::close_batch() {
   batch.publish.set_first_seq(next_seq_ - batch.count);
   // Release the buffers, because most connections are idle most of the time.
   batch.publish.set_batch(std::exchange(open_, {}).take().batch);
-  batch.bodies = SharedBytes::from(std::exchange(open_bodies_, {}));
+  batch.bodies = open_large_body_.empty() ? SharedBytes::from(std::exchange(open_bodies_, {}))
+                                          : std::exchange(open_large_body_, {});
   waiting_bytes_ += batch.publish.batch().size() + batch.bodies.size();
   open_bytes_ = 0;
 }

@@ -29,13 +29,14 @@ class PublishBatches {
       : core_(core), limits_(limits), link_(link), next_seq_(first_seq) {}
 
   /// Copies a message into the open batch. `header` is a serialized MessageHeader. The batch is
-  /// synced before its delivery if any of its messages `needs_sync`.
-  void add(ChannelNumber channel, std::uint64_t number, std::string_view header,
-           std::string_view body, bool needs_sync);
+  /// synced before its delivery if any of its messages `needs_sync`. A large body gets a batch of
+  /// its own, which shares the body's buffer if it can.
+  void add(ChannelNumber channel, std::uint64_t number, std::string_view header, BodyView body,
+           bool needs_sync);
   /// Adds the retained copy of a message as `number`, and the message itself as the next number.
   /// The message is routed once its copy is stored. See RetainedOrder.
   void add_retained(ChannelNumber channel, std::uint64_t number, std::string_view copy_header,
-                    std::string_view header, std::string_view body, bool needs_sync);
+                    std::string_view header, BodyView body, bool needs_sync);
   /// Closes the open batch, and sends the batches for which there is credit.
   void flush() {
     if (open_bytes_ > 0) close_batch();
@@ -97,6 +98,7 @@ class PublishBatches {
   bool paused_ = false;
   MessageBatchBuilder open_;
   std::string open_bodies_;
+  SharedBytes open_large_body_;  // replaces open_bodies_
   std::uint64_t open_bytes_ = 0;
   bool open_needs_sync_ = false;
   std::vector<bool> open_copies_;  // marks the retained copies, and ends with the last one

@@ -58,8 +58,8 @@ WireConnection::Progress SessionConnection::poll() {
 }
 
 std::uint64_t SessionConnection::memory_bytes() const {
-  return shared_.socket.input().memory_bytes() + buffer_.unwritten_bytes() +
-         shared_.batches.memory_bytes() + shared_.requests.memory_bytes();
+  return shared_.socket.memory_bytes() + shared_.batches.memory_bytes() +
+         shared_.requests.memory_bytes();
 }
 
 // ---- the session

@@ -71,14 +71,14 @@ bool WireServer::serve_connections() {
   runnable_.merge(waiting_);
   waiting_.clear();
   const Users& users = services_.catalog.state().users();
-  std::vector<Id> turns(runnable_.begin(), runnable_.end());
+  turns_.assign(runnable_.begin(), runnable_.end());
   runnable_.clear();
-  std::rotate(turns.begin(), std::ranges::lower_bound(turns, first_turn_), turns.end());
-  for (auto turn = turns.begin(); turn != turns.end(); ++turn) {
+  std::rotate(turns_.begin(), std::ranges::lower_bound(turns_, first_turn_), turns_.end());
+  for (auto turn = turns_.begin(); turn != turns_.end(); ++turn) {
     const Id id = *turn;
     if (handled_bytes_ >= kInputBytesPerIteration) {
       first_turn_ = id;
-      runnable_.insert(turn, turns.end());
+      runnable_.insert(turn, turns_.end());
       break;
     }
     const auto found = connections_.find(id);

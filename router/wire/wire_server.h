@@ -4,6 +4,7 @@
 #include <set>
 #include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "common/sockets/connection_guard.h"
 #include "router/wire/wire_protocol.h"
@@ -59,7 +60,8 @@ class WireServer final : private ConnectionGuard::Host {
   std::map<std::string, std::unique_ptr<WireProtocol>, std::less<>> protocols_;
   ConnectionGuard guard_;
   std::set<Id> runnable_;
-  std::set<Id> waiting_;  // see WireConnection::Progress::waits
+  std::vector<Id> turns_;  // of the current serve_connections(); kept for its memory
+  std::set<Id> waiting_;   // see WireConnection::Progress::waits
   std::uint64_t handled_bytes_ = 0;
   Id first_turn_ = 0;  // the connection at which the limit on input last stopped an iteration
   std::set<std::pair<TimePoint, Id>> timers_;

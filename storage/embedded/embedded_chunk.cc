@@ -22,7 +22,7 @@ std::vector<EmbeddedChunk> chunks_of(const std::vector<MessageRun>& runs,
         chunks.push_back({run.batch->body_run(message, 1), {}, true});
       } else {
         SharedBytes& bytes = chunks.back().bytes;
-        bytes = SharedBytes(bytes.owner(), bytes.data(), bytes.size() + body.size());
+        bytes = bytes.slice({bytes.data(), bytes.size() + body.size()});
       }
       end = body.data() + body.size();
       chunks.back().blocks.push_back(block);

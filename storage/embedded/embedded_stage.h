@@ -50,14 +50,15 @@ class EmbeddedStage {
   /// Switches to a new buffer with room for the message. Requires empty().
   void make_room(std::size_t message_bytes) {
     const std::size_t size = std::max(chunk_bytes_, message_bytes + kFrameBytes);
-    buffer_ = pool_.take(size);
-    begin_ = block_ = at_ = buffer_.get();
+    std::shared_ptr<char[]> memory = pool_.take(size);
+    begin_ = block_ = at_ = memory.get();
     limit_ = begin_ + size;
+    buffer_ = SharedBytes(std::move(memory), begin_, size);
   }
   /// Returns the messages added since the previous seal() as a chunk. Requires !empty().
   EmbeddedChunk seal() {
     if (at_ != block_) end_block();
-    EmbeddedChunk chunk{SharedBytes(buffer_, begin_, bytes()), std::move(blocks_), false};
+    EmbeddedChunk chunk{buffer_.slice({begin_, bytes()}), std::move(blocks_), false};
     blocks_ = {};
     begin_ = block_ = at_;
     return chunk;
@@ -73,7 +74,8 @@ class EmbeddedStage {
 
   const std::size_t chunk_bytes_;
   SegmentBodyPool pool_{16u << 20};
-  std::shared_ptr<char[]> buffer_;
+  // All chunks are slices of this object, so that a poll can return adjacent chunks as one batch.
+  SharedBytes buffer_;
   char* begin_ = nullptr;  // start of the messages added since the last seal()
   char* block_ = nullptr;  // start of the current block
   char* at_ = nullptr;

@@ -19,11 +19,14 @@ class SegmentBodyPool {
   explicit SegmentBodyPool(std::size_t keep_bytes = 8u << 20)
       : free_(std::make_shared<FreeList>(keep_bytes)) {}
 
+  /// Returns the size of the buffer that take() returns for `size`.
+  static std::size_t capacity_for(std::size_t size) {
+    return is_pooled(size) ? (size + kStep - 1) / kStep * kStep : size;
+  }
   /// Returns an uninitialized buffer of at least `size` bytes.
   std::shared_ptr<char[]> take(std::size_t size) {
-    if (size < kMinPooledBytes || size > kMaxPooledBytes)
-      return std::make_shared_for_overwrite<char[]>(size);
-    const std::size_t capacity = (size + kStep - 1) / kStep * kStep;
+    if (!is_pooled(size)) return std::make_shared_for_overwrite<char[]>(size);
+    const std::size_t capacity = capacity_for(size);
     std::unique_ptr<char[]> buffer = free_->pop(capacity);
     if (buffer == nullptr) buffer = std::make_unique_for_overwrite<char[]>(capacity);
     return {buffer.release(), [free = free_, capacity](char* used) {
@@ -42,6 +45,10 @@ class SegmentBodyPool {
   static constexpr std::size_t kMinPooledBytes = 64u << 10;
   static constexpr std::size_t kMaxPooledBytes = 4u << 20;
   static constexpr std::size_t kStep = 64u << 10;
+
+  static bool is_pooled(std::size_t size) {
+    return size >= kMinPooledBytes && size <= kMaxPooledBytes;
+  }
 
   struct FreeList {
     explicit FreeList(std::size_t max_bytes) : keep(max_bytes) {}

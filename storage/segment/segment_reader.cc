@@ -239,8 +239,9 @@ void SegmentReader::add_batch(const std::vector<DecodedMessage>& found, ReadMess
   }
   if (raw.headers_size() == 1) raw.clear_header_index();
   const char* const data = bodies.get();
-  auto batch = MessageBatch::parse(SharedBytes::from(raw.SerializeAsString()),
-                                   SharedBytes(std::move(bodies), data, body_bytes));
+  const SharedBytes buffer(std::move(bodies), data, SegmentBodyPool::capacity_for(body_bytes));
+  auto batch =
+      MessageBatch::parse(SharedBytes::from(raw.SerializeAsString()), buffer.slice(0, body_bytes));
   SEGUE_CHECK(batch.is_ok());
   for (std::uint32_t i = 0; i < found.size(); ++i) {
     if (i > 0 && found[i].sequence == to.runs.back().last().next() &&

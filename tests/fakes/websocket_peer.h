@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/tcp_server/websocket.h"
+#include "tests/fakes/output_bytes.h"
 
 namespace segue::tcp {
 
@@ -51,7 +52,8 @@ class WebSocketPeer final : private Socket {
 
  private:
   void read_until(std::uint64_t offset) override { allowed_ = offset; }
-  std::size_t write(std::string bytes) override {
+  std::size_t write(OutputQueue queue) override {
+    const std::string bytes = bytes_of(std::move(queue));
     if (closed) return 0;
     const bool was_idle = queued.empty();
     queued += bytes;
@@ -71,7 +73,7 @@ class WebSocketPeer final : private Socket {
   std::size_t allowed_ = 0;
   std::size_t received_ = 0;
   const std::function<void(SocketEvent&)> handler_ = [this](SocketEvent& event) {
-    if (event.type == SocketEvent::Type::kData) payload += event.text;
+    if (event.type == SocketEvent::Type::kData) payload += event.data();
     if (event.type == SocketEvent::Type::kWritten) reported_written += event.bytes;
     if (event.type == SocketEvent::Type::kBadWebSocket) failure += event.text;
   };

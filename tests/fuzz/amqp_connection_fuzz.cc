@@ -6,6 +6,7 @@
 #include "router/protocols/amqp/frames.h"
 #include "router/protocols/amqp/protocol.h"
 #include "router/rabbitmq/strings.h"
+#include "tests/fakes/output_bytes.h"
 #include "tests/fuzz/fuzzed_router.h"
 
 namespace {
@@ -16,16 +17,18 @@ namespace amqp = segue::router::amqp;
 class CheckedSocket final : public segue::tcp::Socket {
  public:
   void read_until(std::uint64_t) override {}
-  std::size_t write(std::string bytes) override {
+  std::size_t write(segue::tcp::OutputQueue queue) override {
+    const std::string bytes = segue::tcp::bytes_of(std::move(queue));
     unreported += bytes.size();
     segue::router::InputBuffer reader;
-    reader.add(std::move(bytes));
+    reader.add(bytes);
     while (reader.consumed() < reader.received()) {
       const amqp::Frame frame = amqp::read_frame(reader, SIZE_MAX).value().value();
       SEGUE_CHECK(frame.type != amqp::Frame::Type::kMethod || amqp::Method::parse(frame.payload));
     }
     return 0;
   }
+  std::size_t memory_bytes() const override { return unreported; }
   void close(bool) override {}
   void abort() override {}
 

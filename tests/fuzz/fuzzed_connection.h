@@ -8,6 +8,7 @@
 
 #include "router/wire/big_endian.h"
 #include "router/wire/buffered_socket.h"
+#include "tests/fakes/output_bytes.h"
 #include "tests/fuzz/fuzzed_router.h"
 
 namespace segue::fuzz {
@@ -30,13 +31,15 @@ class FrameCheckingSocket final : public tcp::Socket {
   explicit FrameCheckingSocket(CheckFrame check) : check_(std::move(check)) {}
 
   void read_until(std::uint64_t) override {}
-  std::size_t write(std::string bytes) override {
+  std::size_t write(tcp::OutputQueue queue) override {
+    const std::string bytes = tcp::bytes_of(std::move(queue));
     unreported += bytes.size();
     router::InputBuffer output;
-    output.add(std::move(bytes));
+    output.add(bytes);
     while (!output.unread().empty()) check_(output);
     return 0;
   }
+  std::size_t memory_bytes() const override { return unreported; }
   void close(bool) override {}
   void abort() override {}
 

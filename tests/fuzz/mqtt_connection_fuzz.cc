@@ -6,6 +6,7 @@
 #include "common/names/mqtt_names.h"
 #include "router/protocols/mqtt/protocol.h"
 #include "router/wire/big_endian.h"
+#include "tests/fakes/output_bytes.h"
 #include "tests/fuzz/fuzzed_router.h"
 
 namespace {
@@ -24,10 +25,11 @@ enum Control : std::uint8_t {
 class CheckedSocket final : public segue::tcp::Socket {
  public:
   void read_until(std::uint64_t) override {}
-  std::size_t write(std::string bytes) override {
+  std::size_t write(segue::tcp::OutputQueue queue) override {
+    const std::string bytes = segue::tcp::bytes_of(std::move(queue));
     unreported += bytes.size();
     segue::router::InputBuffer output;
-    output.add(std::move(bytes));
+    output.add(bytes);
     while (!output.unread().empty()) {
       std::optional<mqtt::Packet> packet;
       SEGUE_CHECK(!mqtt::peek_packet(output, mqtt::Version::k5, SIZE_MAX, packet) && packet);
@@ -41,6 +43,7 @@ class CheckedSocket final : public segue::tcp::Socket {
     }
     return 0;
   }
+  std::size_t memory_bytes() const override { return unreported; }
   void close(bool) override {}
   void abort() override {}
 

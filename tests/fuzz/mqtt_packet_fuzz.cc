@@ -44,7 +44,8 @@ std::pair<std::string, Properties> deliver(std::string_view header) {
   connect.version = mqtt::Version::k5;
   ReadableWriter writer;
   writer.configure(connect);
-  writer.publish({message.topic, message.qos, false, false, 1, message.properties, "payload"});
+  writer.publish({message.topic, message.qos, false, false, 1, message.properties,
+                  std::string_view("payload")});
 
   segue::router::InputBuffer input;
   input.add(writer.bytes());

@@ -34,11 +34,11 @@ std::vector<OwnedFrame> read_frames(std::string_view data, Version version, std:
     const auto frame = reader.peek(input, version, limits);
     if (!frame || (*frame == nullptr && at >= data.size())) return frames;
     if (*frame != nullptr) {
-      frames.push_back({(*frame)->command, (*frame)->headers, std::string((*frame)->body)});
+      frames.push_back({(*frame)->command, (*frame)->headers, std::string((*frame)->body.view())});
       reader.consume(input);
     } else {
       input.compact();
-      input.add(std::string(data.substr(std::exchange(at, at + step), step)));
+      input.add(data.substr(std::exchange(at, at + step), step));
     }
   }
 }

@@ -1,4 +1,5 @@
 #include "tests/simulation/mqtt_device.h"
+#include "tests/fakes/output_bytes.h"
 
 #include <fmt/core.h>
 
@@ -56,7 +57,8 @@ class MqttDevice::Connection final : public tcp::Socket,
   bool is_broken() const { return !router_.is_up() || router_.starts() != starts_; }
 
   void read_until(std::uint64_t) override {}
-  std::size_t write(std::string bytes) override {
+  std::size_t write(tcp::OutputQueue queue) override {
+    const std::string bytes = tcp::bytes_of(std::move(queue));
     to_device(bytes, false);
     return bytes.size();
   }

@@ -14,9 +14,10 @@ bool is_local_route(const std::string& route) {
   return route.starts_with(kLocalRoutePrefix);
 }
 
-// Copies the bodies, as a socket would. Otherwise the receiver would keep the sender's larger
-// buffers alive, and neither side's memory accounting would be right.
-SharedBytes copy_of(const std::vector<SharedBytes>& bodies) {
+// Returns the bodies in one piece, as a socket would. The receiver counts them in its own budget.
+// They must not stay in the sender's, or slow consumers could use up the node's memory.
+SharedBytes pass_on(const std::vector<SharedBytes>& bodies) {
+  if (bodies.size() == 1 && bodies[0].is_worth_sharing()) return bodies[0].uncharged();
   std::size_t size = 0;
   for (const SharedBytes& body : bodies) size += body.size();
   if (size == 0) return {};
@@ -27,12 +28,12 @@ SharedBytes copy_of(const std::vector<SharedBytes>& bodies) {
 }
 
 WireMessage serialized_message(std::string header, const std::vector<SharedBytes>& bodies) {
-  return {{}, SharedBytes::from(std::move(header)), copy_of(bodies)};
+  return {{}, SharedBytes::from(std::move(header)), pass_on(bodies)};
 }
 
 template <typename Frame>
 WireMessage parsed_message(Frame& frame, const std::vector<SharedBytes>& bodies) {
-  WireMessage message{{}, {}, copy_of(bodies)};
+  WireMessage message{{}, {}, pass_on(bodies)};
   message.frame = std::make_shared<Frame>(std::move(frame));
   return message;
 }

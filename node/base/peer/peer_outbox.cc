@@ -15,6 +15,12 @@ void clear_items(v1::NodeFrame& frame) {
   if (frame.has_queue_replies()) frame.mutable_queue_replies()->Clear();
 }
 
+/// Returns true if `bodies` should have a frame of their own. Joining them with others would copy
+/// them.
+bool need_own_frame(const std::vector<SharedBytes>& bodies) {
+  return bodies.size() == 1 && bodies[0].is_worth_sharing();
+}
+
 }  // namespace
 
 void PeerOutbox::Batch::add_bodies(std::vector<SharedBytes> added, std::size_t bytes) {
@@ -29,9 +35,14 @@ void PeerOutbox::add(v1::ShardConfirm confirm) {
 }
 
 void PeerOutbox::add(v1::NodeDelivery delivery, std::vector<SharedBytes> bodies) {
+  const bool is_alone = need_own_frame(bodies);
+  if (is_alone) flush_deliveries();
   deliveries_.add_bodies(std::move(bodies), delivery.body_bytes());
   *deliveries_.frame.mutable_deliveries()->add_deliveries() = std::move(delivery);
-  if (!deliveries_.count_item()) return;
+  if (deliveries_.count_item() || is_alone) flush_deliveries();
+}
+
+void PeerOutbox::flush_deliveries() {
   flush(events_);  // the subscribe confirmation must precede the first delivery
   flush(deliveries_);
 }
@@ -42,10 +53,12 @@ void PeerOutbox::add(v1::ConsumerEvent event) {
 }
 
 void PeerOutbox::add(v1::QueueReply reply, std::vector<SharedBytes> bodies) {
+  const bool is_alone = need_own_frame(bodies);
+  if (is_alone) flush();
   queue_replies_.add_bodies(std::move(bodies), reply.delivery().body_bytes());
   *queue_replies_.frame.mutable_queue_replies()->add_replies() = std::move(reply);
   // Routers rely on a reply arriving after all earlier output.
-  if (queue_replies_.count_item()) flush();
+  if (queue_replies_.count_item() || is_alone) flush();
 }
 
 void PeerOutbox::add(v1::CatalogReply reply) {
@@ -69,8 +82,7 @@ void PeerOutbox::flush() {
     confirms_.items = 0;
   }
   flush(confirms_);
-  flush(events_);
-  flush(deliveries_);
+  flush_deliveries();
   flush(queue_replies_);
 }
 

@@ -10,8 +10,8 @@
 namespace segue::node {
 
 /// Batches one loop iteration's output for a peer into one frame of each kind. A frame that reaches
-/// its size limit is sent early. Protobuf messages are reused across iterations. Reactor thread
-/// only.
+/// its size limit is sent early, and a large body gets a frame of its own. Protobuf messages are
+/// reused across iterations. Reactor thread only.
 class PeerOutbox {
  public:
   /// Sends `frame` followed by the concatenated `bodies`. May take the frame's contents. Must not
@@ -51,6 +51,7 @@ class PeerOutbox {
   };
 
   void flush(Batch& batch);
+  void flush_deliveries();
 
   Send send_;
   Batch catalog_replies_;

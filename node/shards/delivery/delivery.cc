@@ -185,6 +185,10 @@ void Delivery::add_to_frames(const LaneMessages& messages, Consumer& consumer, M
   Open& open = frame_of(consumer);
   const std::uint64_t limit = consumer.frame_bytes(clock_.now);
   const std::uint64_t header_bytes = run.batch->serialized().size() / run.batch->count();
+  // A large body gets a delivery of its own, because joining it with others would copy it.
+  const bool is_large = run.body_bytes() >= kMinSharedBytes * run.count ||
+                        open.frame.body_bytes() >= kMinSharedBytes * open.frame.count();
+  if (is_large && !open.frame.empty()) send_frame(open, /*continues=*/true);
   while (true) {
     const std::uint64_t room = limit - std::min(limit, open.bytes);
     const std::uint32_t count =

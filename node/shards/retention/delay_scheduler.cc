@@ -125,7 +125,8 @@ void DelayScheduler::fire(Lane& lane, LaneState& state) {
   std::vector<Sequence> sequences;
   for (const Due& message : gathered->messages) sequences.push_back(message.sequence);
   const std::size_t taken = shards_.of(lane).publisher.end_delay(lane, gathered->batch, sequences);
-  enqueued_ += sequences.size() + gathered->batch->memory_bytes() / kBytesPerDueMessage;
+  const std::size_t bytes = gathered->batch->serialized().size() + gathered->batch->bodies().size();
+  enqueued_ += sequences.size() + bytes / kBytesPerDueMessage;
   if (taken < sequences.size()) state.paused_ms = clock_.wall_ms + kRetryMs;
   for (std::size_t i = 0; i < taken; ++i) {
     lane.schedule->remove(gathered->messages[i]);

@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <tuple>
+#include <utility>
 
 #include "router/protocols/amqp/errors.h"
 #include "router/rabbitmq/strings.h"
@@ -70,10 +71,12 @@ void Channel::on_body(std::string_view payload) {
   missing_bytes_ -= payload.size();
   if (missing_bytes_ == 0) expects_ = Frame::Type::kMethod;
   if (!keeps_body_) return;
-  if (payload.size() != incoming_.body_size) payload = incoming_.body += payload;
+  if (payload.size() == incoming_.body_size)
+    return submit(incoming_.method, {incoming_.properties, payload, incoming_.body_size});
+  append_towards(incoming_body_, payload, incoming_.body_size);
   if (missing_bytes_ > 0) return;
-  submit(incoming_.method, {incoming_.properties, payload, incoming_.body_size});
-  if (!incoming_.body.empty()) std::string().swap(incoming_.body);
+  const SharedBytes body = SharedBytes::from(std::exchange(incoming_body_, {}));
+  submit(incoming_.method, {incoming_.properties, body, incoming_.body_size});
 }
 
 // ---- running commands
@@ -88,7 +91,7 @@ void Channel::submit(std::string_view payload, const Content& content) {
     return;
   const Command& queued =
       commands_.emplace_back(Command{std::string(payload), std::string(content.properties),
-                                     std::string(content.body), content.body_size});
+                                     content.body.keep(), content.body_size});
   context_.queued_bytes += queued.memory_bytes();
   if (commands_.size() == 1) run();
 }
@@ -208,7 +211,8 @@ Step Channel::continue_closing() {
 }
 
 std::uint64_t Channel::memory_bytes() const {
-  return sizeof *this + incoming_.memory_bytes() + (open_ ? open_->memory_bytes() : 0);
+  return sizeof *this + incoming_.memory_bytes() + incoming_body_.capacity() +
+         (open_ ? open_->memory_bytes() : 0);
 }
 
 }  // namespace segue::router::amqp

@@ -53,11 +53,11 @@ class Channel {
   struct Command {
     std::string method;
     std::string properties;
-    std::string body;
+    SharedBytes body;
     std::uint64_t body_size = 0;
 
     std::uint64_t memory_bytes() const {
-      return sizeof *this + method.capacity() + properties.capacity() + body.capacity();
+      return sizeof *this + method.capacity() + properties.capacity() + body.size();
     }
   };
 
@@ -79,7 +79,8 @@ class Channel {
   std::unique_ptr<OpenChannel> open_;
   std::optional<Failure> failure_;  // not reported yet
   Frame::Type expects_ = Frame::Type::kMethod;
-  Command incoming_;
+  Command incoming_;                 // without its body
+  std::string incoming_body_;        // empty if the body has only one frame
   std::uint64_t missing_bytes_ = 0;  // of the incoming body
   bool keeps_body_ = false;
   std::list<Command> commands_;

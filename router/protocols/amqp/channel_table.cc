@@ -53,7 +53,7 @@ void ChannelTable::on_session_frame(const v1::RouterFrame& frame, const SharedBy
         });
   } else if (frame.has_return_message()) {
     Channel& channel = channels_.at(context_.batches.channel_of(frame.return_message().seq()));
-    channel.open().publisher().on_return(frame.return_message(), bodies.view());
+    channel.open().publisher().on_return(frame.return_message(), bodies);
   } else if (frame.consumer_cancelled().timed_out_tag() != 0) {
     on_timed_out(frame.consumer_cancelled());
   } else if (frame.has_consumer_cancelled()) {

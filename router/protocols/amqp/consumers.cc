@@ -19,6 +19,16 @@ constexpr std::size_t kDeliveryFrameBytes = 128;
 // Beyond this much unwritten output, direct replies wait in their queue.
 constexpr std::uint64_t kMaxOutputForReply = 256 << 10;
 
+/// Returns the size of the bodies that the output copies instead of referring to them.
+std::size_t copied_body_bytes(const MessageBatch& messages) {
+  std::size_t bytes = messages.bodies().size();
+  if (!messages.bodies().is_charged()) return bytes;
+  for (std::uint32_t message = 0; message < messages.count(); ++message) {
+    if (messages.body_size(message) >= kMinSharedBytes) bytes -= messages.body_size(message);
+  }
+  return bytes;
+}
+
 }  // namespace
 
 bool reports_delivery_count(const Context& context, const std::string& queue) {
@@ -145,7 +155,7 @@ void Consumers::write(const DeliveredBatch& delivery) {
   std::uint64_t tag = tags_.add(delivery.consumer(), delivery.tags_from(0), !consumer.no_ack);
   FrameWriter& output = context_.output;
   const std::uint64_t start = output.offset();
-  output.reserve(messages.body_bytes(0, count) + messages.serialized().size() +
+  output.reserve(copied_body_bytes(messages) + messages.serialized().size() +
                  count * kDeliveryFrameBytes);
   for (std::uint32_t message = 0; message < count; ++message) {
     const auto header = context_.services.deliveries.convert(
@@ -155,7 +165,7 @@ void Consumers::write(const DeliveredBatch& delivery) {
     output.method(channel_, MethodId::kBasicDeliver,
                   {consumer.tag, tag++, header.counted || delivery.redelivered(message),
                    header.exchange, header.routing_key});
-    output.content(channel_, header.properties, messages.body(message));
+    output.content(channel_, header.properties, messages.body_view(message));
   }
   context_.link.on_delivered(delivery.consumer(), delivery.tag(count - 1),
                              {start, output.offset() - 1});

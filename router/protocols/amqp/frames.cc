@@ -16,6 +16,10 @@ constexpr char kFrameEnd = '\xCE';
 // Has room for the largest token and a client's properties.
 constexpr std::size_t kMaxLoginFrameBytes = kMaxTokenBytes + 8192;
 
+void append_frame_start(std::string& to, Frame::Type type, ChannelNumber channel) {
+  append_number(to, static_cast<std::uint64_t>(type) << 16 | channel, 3);
+}
+
 }  // namespace
 
 Result<std::optional<Frame>> read_frame(InputBuffer& input, std::size_t frame_max) {
@@ -45,7 +49,7 @@ Result<std::optional<Frame>> read_frame(InputBuffer& input, std::size_t frame_ma
 template <typename Write>
 void FrameWriter::frame(Frame::Type type, ChannelNumber channel, const Write& write_payload) {
   if (muted()) return;
-  append_number(buffer_, static_cast<std::uint64_t>(type) << 16 | channel, 3);
+  append_frame_start(buffer_, type, channel);
   rabbitmq::append_with_length(buffer_, write_payload);
   buffer_.push_back(kFrameEnd);
 }
@@ -69,18 +73,19 @@ void FrameWriter::close(ChannelNumber channel, const Status& error, MethodId cau
           index_of(cause)});
 }
 
-void FrameWriter::content(ChannelNumber channel, std::string_view properties,
-                          std::string_view body) {
+void FrameWriter::content(ChannelNumber channel, std::string_view properties, BodyView body) {
   SEGUE_CHECK(properties.size() <= max_property_bytes());
   frame(Frame::Type::kHeader, channel, [&] {
     append_number(buffer_, kBasicClass << 16, 4);  // the class, and a weight of 0
     append_number(buffer_, body.size(), 8);
     buffer_ += properties;
   });
-  while (!body.empty()) {
-    const std::string_view part = body.substr(0, frame_max_ - kFrameOverhead);
-    frame(Frame::Type::kBody, channel, [&] { buffer_ += part; });
-    body.remove_prefix(part.size());
+  while (!body.empty() && !muted()) {
+    const BodyView part = body.take_prefix(frame_max_ - kFrameOverhead);
+    append_frame_start(buffer_, Frame::Type::kBody, channel);
+    append_number(buffer_, part.size(), 4);
+    append_body(part);
+    buffer_.push_back(kFrameEnd);
   }
 }
 

@@ -48,7 +48,7 @@ class FrameWriter : public OutputBuffer {
   void close(ChannelNumber channel, const Status& error, MethodId cause);
   /// Writes a content header with the property list `properties`, and the body frames. Requires
   /// that the list has at most max_property_bytes().
-  void content(ChannelNumber channel, std::string_view properties, std::string_view body);
+  void content(ChannelNumber channel, std::string_view properties, BodyView body);
 
  private:
   template <typename Write>

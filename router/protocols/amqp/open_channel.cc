@@ -204,7 +204,7 @@ Result<Step> OpenChannel::get(const Method& method) {
         {tags_.add(0, {got.tag(), got.tag()}, !no_ack),
          header.counted || (!batch.redelivered().empty() && batch.redelivered(0)), header.exchange,
          header.routing_key, std::min<std::uint64_t>(got.remaining(), UINT32_MAX)});
-    context_.output.content(number_, header.properties, answered.body.view());
+    context_.output.content(number_, header.properties, answered.body);
     return Step::kDone;
   });
 }

@@ -15,7 +15,7 @@ namespace segue::router::amqp {
 /// The content of a basic.publish.
 struct Content {
   std::string_view properties = {};
-  std::string_view body = {};
+  BodyView body = {};
   /// The announced size. It exceeds that of `body` if the body was too large to keep.
   std::uint64_t body_size = 0;
 };

@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "common/names/rabbitmq_names.h"
 #include "common/names/reply_queue.h"
@@ -26,7 +27,7 @@ Status Publisher::select(Mode mode) {
   return {};
 }
 
-Status Publisher::publish(const Method& method, std::string_view properties, std::string_view body,
+Status Publisher::publish(const Method& method, std::string_view properties, BodyView body,
                           std::string_view reply_address) {
   if (method.flag("immediate")) return Status(Code::kNotImplemented, "immediate=true");
   const Session* const session = context_.link.session();
@@ -35,11 +36,12 @@ Status Publisher::publish(const Method& method, std::string_view properties, std
       header, context_.services.publishes.convert({*session, reply_address}, method, properties));
   if (mode_ != Mode::kTransaction) {
     const bool persistent = context_.services.publishes.header().properties().delivery_mode() == 2;
-    if (!reply_locally(header, body)) send(header, body, persistent || mode_ == Mode::kConfirm);
+    if (!reply_locally(header, body.view()))
+      send(header, body, persistent || mode_ == Mode::kConfirm);
     return {};
   }
   buffered_bytes_ += sizeof(Buffered) + header.size() + body.size();
-  buffered_.push_back({std::string(header), std::string(body)});
+  buffered_.push_back({std::string(header), body.keep()});
   const Services& services = context_.services;
   const std::uint64_t limit =
       std::min(services.config.amqp.max_transaction_bytes, services.shares.transaction_bytes());
@@ -69,7 +71,7 @@ bool Publisher::reply_locally(std::string_view serialized_header, std::string_vi
   return true;
 }
 
-void Publisher::send(std::string_view header, std::string_view body, bool needs_sync) {
+void Publisher::send(std::string_view header, BodyView body, bool needs_sync) {
   ++last_number_;
   unanswered_.add({last_number_, last_number_});
   context_.batches.add(channel_, last_number_, header, body, needs_sync);
@@ -77,8 +79,7 @@ void Publisher::send(std::string_view header, std::string_view body, bool needs_
 
 void Publisher::commit() {
   // Free each body once it is copied, so that a large transaction does not take twice its size.
-  for (auto& [header, body] : buffered_)
-    send(header, std::string(std::move(body)), /*needs_sync=*/true);
+  for (auto& [header, body] : buffered_) send(header, std::exchange(body, {}), /*needs_sync=*/true);
   rollback();
 }
 
@@ -108,7 +109,7 @@ Status Publisher::on_outcome(NumberRange numbers, const v1::Error* error) {
   return mode_ == Mode::kConfirm || rabbitmq::may_drop_silently(*error) ? Status() : status;
 }
 
-void Publisher::on_return(const v1::Return& returned, std::string_view body) {
+void Publisher::on_return(const v1::Return& returned, BodyView body) {
   flush_confirms();
   const auto header =
       context_.services.deliveries.convert(returned.header().SerializeAsString(), {}, std::nullopt,

@@ -27,7 +27,7 @@ class Publisher {
 
   /// Publishes a message, or adds it to the transaction. Returns the error that closes the channel
   /// or the connection.
-  Status publish(const Method& method, std::string_view properties, std::string_view body,
+  Status publish(const Method& method, std::string_view properties, BodyView body,
                  std::string_view reply_address);
   /// Sends the transaction's publishes.
   void commit();
@@ -35,7 +35,7 @@ class Publisher {
 
   /// Returns the error that closes the channel or connection if basic.nack cannot report `error`.
   Status on_outcome(NumberRange numbers, const v1::Error* error);
-  void on_return(const v1::Return& returned, std::string_view body);
+  void on_return(const v1::Return& returned, BodyView body);
   /// Writes the acks that on_outcome() has collected, as few as possible.
   void flush_confirms();
 
@@ -44,10 +44,10 @@ class Publisher {
  private:
   struct Buffered {
     std::string header;
-    std::string body;
+    SharedBytes body;
   };
 
-  void send(std::string_view header, std::string_view body, bool needs_sync);
+  void send(std::string_view header, BodyView body, bool needs_sync);
   /// Returns true if the message is a direct reply, and a channel of this router has taken it.
   bool reply_locally(std::string_view serialized_header, std::string_view body);
 

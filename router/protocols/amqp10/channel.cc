@@ -60,7 +60,7 @@ void Channel::write_message(std::uint32_t handle, std::uint64_t tag, bool settle
                             Payload payload) {
   SEGUE_CHECK(is_open() && rest_.empty());
   if (write_frames(handle, tag, settled, payload) == 0) return;
-  for (const std::string_view part : payload) rest_ += part;
+  for (const BodyView& part : payload) rest_ += part.view();
   rest_written_ = 0;
   rest_handle_ = handle;
 }
@@ -71,9 +71,8 @@ std::size_t Channel::write_frames(std::uint32_t handle, std::uint64_t tag, bool 
   for (; left > 0 && client_window_ > 0; --client_window_, ++next_outgoing_id_, tag = 0) {
     std::size_t room = context_.max_frame_bytes - kTransferOverhead;
     left -= std::min(left, room);
-    const auto take = [&room](std::string_view& part) {
-      const std::string_view taken = part.substr(0, room);
-      part.remove_prefix(taken.size());
+    const auto take = [&room](BodyView& part) {
+      const BodyView taken = part.take_prefix(room);
       room -= taken.size();
       return taken;
     };

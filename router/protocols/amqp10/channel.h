@@ -24,7 +24,7 @@ class Channel {
     bool drain = false;
   };
   /// The parts of a message, in order.
-  using Payload = std::array<std::string_view, 3>;
+  using Payload = std::array<BodyView, 3>;
 
   /// Answers the client's begin frame, which has the last two arguments.
   Channel(Context& context, std::uint16_t number, std::uint32_t next_incoming_id,

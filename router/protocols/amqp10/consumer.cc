@@ -187,8 +187,9 @@ void Consumer::write_held() {
 
 bool Consumer::write_next(const DeliveredBatch& batch, std::uint64_t tag) {
   const std::uint32_t index = next_held_;
+  const BodyView body = batch.messages().body_view(index);
   const auto converted = context_.services.deliveries.convert(
-      batch.messages().header(index), batch.messages().body(index),
+      batch.messages().header(index), body.view(),
       {batch.redelivered(index), batch.delivery_count(index), batch.offset(index)},
       context_.services.catalog.state(), context_.vhost);
   context_.spend(kWorkPerConvertedByte * converted.work_bytes);
@@ -200,7 +201,8 @@ bool Consumer::write_next(const DeliveredBatch& batch, std::uint64_t tag) {
                             bytes, max_message_bytes_)));
     return false;
   }
-  write_message(tag, is_pre_settled_, {converted.prefix, converted.body, converted.suffix});
+  write_message(tag, is_pre_settled_,
+                {converted.prefix, body.narrowed_to(converted.body), converted.suffix});
   return true;
 }
 

@@ -35,24 +35,29 @@ class FrameWriter : public OutputBuffer {
     if (!muted()) buffer_ += header;
   }
   void heartbeat() {
-    if (!muted()) finish_frame(begin_frame(false, 0));
+    if (!muted()) set_size(begin_frame(false, 0), /*payload_bytes=*/0);
   }
   /// Writes a frame. `write_fields` takes an Encoder, and appends the performative's fields.
   template <typename WriteFields>
   void frame(std::uint16_t channel, Descriptor performative, const WriteFields& write_fields,
-             std::initializer_list<std::string_view> payload = {}) {
+             std::initializer_list<BodyView> payload = {}) {
     if (muted()) return;
     const std::size_t start = begin_frame(performative >= Descriptor::kSaslMechanisms, channel);
     Encoder fields(buffer_);
     fields.described(performative).list([&] { write_fields(fields); });
-    for (const std::string_view part : payload) buffer_ += part;
-    finish_frame(start);
+    std::size_t payload_bytes = 0;
+    for (const BodyView& part : payload) payload_bytes += part.size();
+    set_size(start, payload_bytes);
+    for (const BodyView& part : payload) append_body(part);
   }
 
  private:
   /// Returns the frame's position in the buffer.
   std::size_t begin_frame(bool is_sasl, std::uint16_t channel);
-  void finish_frame(std::size_t start) { store_number(&buffer_[start], buffer_.size() - start, 4); }
+  /// Completes the header of the frame at `start`, of which only the payload is still missing.
+  void set_size(std::size_t start, std::size_t payload_bytes) {
+    store_number(&buffer_[start], buffer_.size() - start + payload_bytes, 4);
+  }
 };
 
 }  // namespace segue::router::amqp10

@@ -53,12 +53,15 @@ Status IncomingLink::on_transfer(Composite& fields, std::string_view payload) {
   }
   if (++frames_ > kSpareFrames + partial_.size() / kMinMeanFrameBytes)
     return Status(Code::kResourceError, "the message has too many frames; send larger ones");
-  if (has_more || !partial_.empty()) partial_ += payload;
+  if (has_more || !partial_.empty()) append_towards(partial_, payload, expected_bytes_);
   if (has_more && !is_aborted) return {};
   const Delivery delivery = *std::exchange(current_, std::nullopt);
-  const std::string assembled = std::exchange(partial_, {});
+  std::string assembled = std::exchange(partial_, {});
   if (is_aborted) return {};
-  return on_message(delivery, assembled.empty() ? payload : assembled);
+  if (assembled.empty()) return on_message(delivery, payload);
+  // No frame announces the size. Leave a little room, because the next message may be larger.
+  expected_bytes_ = assembled.size() + assembled.size() / 32;
+  return on_message(delivery, SharedBytes::from(std::move(assembled)));
 }
 
 }  // namespace segue::router::amqp10

@@ -28,7 +28,7 @@ class IncomingLink : public Link {
   /// Tops up the credit to `limit` minus the `unfinished` deliveries, once half of it is free.
   void grant_credit(std::uint32_t limit, std::size_t unfinished);
   /// Takes a complete message. An error detaches the link.
-  virtual Status on_message(Delivery delivery, std::string_view message) = 0;
+  virtual Status on_message(Delivery delivery, BodyView message) = 0;
 
  private:
   Status begin_delivery(Composite& fields);
@@ -38,6 +38,7 @@ class IncomingLink : public Link {
   /// The delivery whose last frame has not arrived, with its earlier frames.
   std::optional<Delivery> current_;
   std::string partial_;
+  std::size_t expected_bytes_ = 0;  // a guess from the previous message with several frames
   std::uint64_t frames_ = 0;
 };
 

@@ -32,14 +32,14 @@ std::uint64_t RequestLink::memory_bytes() const {
   return bytes;
 }
 
-Status RequestLink::on_message(Delivery delivery, std::string_view message) {
+Status RequestLink::on_message(Delivery delivery, BodyView message) {
   if (message.size() > kMaxRequestBytes)
     return Status(Code::kContentTooLarge, "a management request may have at most 128 KiB");
   if (!pair_->response_link)
     return Status(kIllegalState,
                   "attach a receiver with the same link name for the responses first");
   context_.spend(kWorkPerConvertedByte * message.size());
-  SEGUE_ASSIGN_OR_RETURN(call, ManagementCall::parse(message, context_));
+  SEGUE_ASSIGN_OR_RETURN(call, ManagementCall::parse(message.view(), context_));
   pair_->calls.push_back(std::move(call));
   if (!delivery.is_settled) channel_.write_outcome(delivery.id, delivery.id, Descriptor::kAccepted);
   wake();

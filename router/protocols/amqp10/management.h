@@ -33,7 +33,7 @@ class RequestLink final : public IncomingLink {
   std::uint64_t memory_bytes() const override;
 
  private:
-  Status on_message(Delivery delivery, std::string_view message) override;
+  Status on_message(Delivery delivery, BodyView message) override;
   void advance() override;
   Step wind_down() override;
   void run_call(ManagementCall& call);

@@ -61,11 +61,11 @@ bool Publisher::target_is_deleted() const {
          context_.find_queue(addressed_queue(target_->routing_key)) == nullptr;
 }
 
-Status Publisher::on_message(Delivery delivery, std::string_view message) {
+Status Publisher::on_message(Delivery delivery, BodyView message) {
   const Session* const session = context_.link.session();
   if (session == nullptr) return {};  // the connection is about to close
   const auto converted =
-      context_.services.publishes.convert(*session, target_ ? &*target_ : nullptr, message);
+      context_.services.publishes.convert(*session, target_ ? &*target_ : nullptr, message.view());
   if (!converted) {
     context_.spend(kWorkPerConvertedByte * message.size());
     const Status& error = converted.status();
@@ -77,7 +77,8 @@ Status Publisher::on_message(Delivery delivery, std::string_view message) {
     return !target_ && is_bad_address ? Status() : error;
   }
   context_.spend(kWorkPerConvertedByte * converted->work_bytes);
-  context_.batches.add(id(), first_number_ + pending_.size(), converted->header, converted->body,
+  context_.batches.add(id(), first_number_ + pending_.size(), converted->header,
+                       message.narrowed_to(converted->body),
                        /*needs_sync=*/converted->durable || !delivery.is_settled);
   pending_.push_back({delivery});
   last_message_bytes_ = kMessageCost + message.size();

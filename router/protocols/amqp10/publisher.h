@@ -36,7 +36,7 @@ class Publisher final : public IncomingLink {
 
   /// Accepts the link if the user may publish to its target, and the target exists.
   Status check_target();
-  Status on_message(Delivery delivery, std::string_view message) override;
+  Status on_message(Delivery delivery, BodyView message) override;
   void advance() override;
   Step wind_down() override { return pending_.empty() ? Step::kDone : Step::kRetryLater; }
   Pending& pending(std::uint64_t number) { return pending_[number - first_number_]; }

@@ -84,8 +84,8 @@ Step Deliveries::send_retained(RetainedReader::Scan& scan) {
     match.add(*subscription, message, context_.client.id);
     if (!match.wanted) continue;
     const std::uint8_t qos = std::min(message.qos, match.qos);
-    const Step step =
-        write({message, scan.page->body(scan.next), {}, qos, true, false, match.id_properties});
+    const Step step = write(
+        {message, scan.page->body_view(scan.next), {}, qos, true, false, match.id_properties});
     if (step == Step::kRetryLater) return step;
     if (qos > 0 && retained_filters_.insert(scan.filter).second) parts_.record.save_later();
   }
@@ -141,7 +141,7 @@ Step Deliveries::send_message(const Held& held, const Subscription* shared) {
   const bool retain = message.repeats_since != 0 || (message.retain && match.retain_as_published);
   const bool resends = repeat == InFlight::Repeat::kResend;
   const std::uint8_t qos = resends ? 2 : std::min(message.qos, match.qos);
-  return write({message, held.batch.messages().body(held.next), source, qos, retain,
+  return write({message, held.batch.messages().body_view(held.next), source, qos, retain,
                 resends || (qos == 1 && redelivered), match.id_properties});
 }
 

@@ -50,7 +50,7 @@ class Deliveries {
   };
   struct Outgoing {
     const Message& message;
-    std::string_view payload;
+    BodyView payload;
     InFlight::Source source;
     std::uint8_t qos;
     bool retain;

@@ -23,7 +23,7 @@ MessageSender::~MessageSender() {
 }
 
 NumberRange MessageSender::send(const v1::MessageHeader& header, std::string_view topic,
-                                std::string_view body, bool needs_sync) {
+                                BodyView body, bool needs_sync) {
   std::string& serialized = services_.serialized_header;
   header.SerializeToString(&serialized);
   const std::uint64_t first = next_seq_++;
@@ -32,16 +32,17 @@ NumberRange MessageSender::send(const v1::MessageHeader& header, std::string_vie
     return {first, first};
   }
   const std::string copy = retained_header(header, topic, !body.empty()).SerializeAsString();
-  batches_.add_retained(kMessages, first, copy, serialized, body, needs_sync);
+  SharedBytes kept = body.keep();
+  batches_.add_retained(kMessages, first, copy, serialized, kept, needs_sync);
   std::string key = (client_.vhost + '\0').append(topic);
-  const Copy& pending = copies_[first] = {std::move(key), serialized, std::string(body),
+  const Copy& pending = copies_[first] = {std::move(key), serialized, std::move(kept),
                                           services_.time.now, services_.fences.clock().now()};
   services_.newest_copies[pending.key] = &pending;
   bytes_ += pending.memory_bytes();
   return {first, next_seq_++};
 }
 
-void MessageSender::repeat(v1::MessageHeader header, std::string_view body, std::uint64_t since,
+void MessageSender::repeat(v1::MessageHeader header, BodyView body, std::uint64_t since,
                            std::uint64_t report_as) {
   header.mutable_properties()->mutable_mqtt()->set_repeats_since(since);
   ++next_seq_;

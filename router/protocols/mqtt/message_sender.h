@@ -29,11 +29,11 @@ class MessageSender {
 
   std::uint64_t next_seq() const { return next_seq_; }
   /// Returns the sequence numbers of the copy, if there is one, and of the message.
-  NumberRange send(const v1::MessageHeader& header, std::string_view topic, std::string_view body,
+  NumberRange send(const v1::MessageHeader& header, std::string_view topic, BodyView body,
                    bool needs_sync);
   /// Repeats a retained message that was first published at the cluster time `since`. Its outcome
   /// is reported as that of the sequence number `report_as`.
-  void repeat(v1::MessageHeader header, std::string_view body, std::uint64_t since,
+  void repeat(v1::MessageHeader header, BodyView body, std::uint64_t since,
               std::uint64_t report_as);
   /// Keeps late copies from causing repetitions.
   void suppress_repeats() { repeats_ = false; }
@@ -51,7 +51,7 @@ class MessageSender {
   struct Copy {
     std::string key;     // in Services::newest_copies
     std::string header;  // a serialized MessageHeader
-    std::string body;
+    SharedBytes body;
     TimePoint sent_at;
     std::uint64_t cluster_time;
 

@@ -116,7 +116,7 @@ void PacketWriter::publish(const Delivery& delivery) {
     append_variable_integer(buffer_, delivery.properties.size());
     buffer_ += delivery.properties;
   }
-  buffer_ += delivery.payload;
+  append_body(delivery.payload);
 }
 
 void PacketWriter::ack(Type type, std::uint16_t packet_id, const Outcome& outcome) {

@@ -19,7 +19,7 @@ class PacketWriter : public OutputBuffer {
     bool duplicate;
     std::uint16_t packet_id;
     std::string_view properties;
-    std::string_view payload;
+    BodyView payload;
   };
 
   /// Adopts the client's version and limits, even from a packet that has not been parsed
@@ -43,7 +43,7 @@ class PacketWriter : public OutputBuffer {
   void ping_response();
   /// Drops the output that has not been passed to the socket yet, and stops holding output back.
   void discard() {
-    buffer_.clear();
+    discard_unflushed();
     set_held(false);
   }
 

@@ -80,7 +80,8 @@ Step Publisher::publish(Publish& packet) {
     resend(packet, known->second);
   } else {
     if (packet.qos == 2) add_unreleased(packet, producer);
-    reply.seqs = sender_.send(header, packet.topic, packet.payload, /*needs_sync=*/packet.qos > 0);
+    const BodyView body = context_.socket.input().body(packet.payload);
+    reply.seqs = sender_.send(header, packet.topic, body, /*needs_sync=*/packet.qos > 0);
     if (packet.qos > 0) unanswered_.add(reply.seqs);
   }
   if (packet.qos > 0) replies_.push_back(std::move(reply));

@@ -78,7 +78,7 @@ Result<const Frame*> FrameReader::peek(InputBuffer& input, Version version, cons
   }
   if (unread[scanned_] != '\0')
     return Status(Code::kFrameError, "no NUL byte follows the body; check its content-length");
-  frame_.body = unread.substr(body_start_, body_bytes);
+  frame_.body = input.body(unread.substr(body_start_, body_bytes));
   return &frame_;
 }
 
@@ -174,14 +174,16 @@ void FrameWriter::append_header(std::string& to, std::string_view name,
 }
 
 void FrameWriter::frame(std::string_view command, std::initializer_list<Header> headers,
-                        std::string_view more_headers, std::string_view body) {
+                        std::string_view more_headers, BodyView body) {
   if (muted()) return;
   buffer_.append(command) += '\n';
   for (const auto& [name, value] : headers) append_header(buffer_, name, value);
   buffer_ += more_headers;
   if (!body.empty()) append_header(buffer_, "content-length", std::to_string(body.size()));
+  buffer_ += '\n';
+  append_body(body);
   // As in RabbitMQ, a line feed follows each frame. On a WebSocket, it also ends the message.
-  buffer_.append("\n").append(body).append("\0\n", 2);
+  buffer_.append("\0\n", 2);
 }
 
 void FrameWriter::error(const Status& status, std::string_view more_headers) {

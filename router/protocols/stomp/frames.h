@@ -51,8 +51,8 @@ struct Frame {
   }
 
   std::string command;
-  Headers headers;        // without their escapes
-  std::string_view body;  // in the input buffer
+  Headers headers;  // without their escapes
+  BodyView body;    // in the input buffer
 };
 
 /// Finds the frames in a client's input. Scans each byte once, however the input is split.
@@ -98,7 +98,7 @@ class FrameWriter : public OutputBuffer {
   void append_header(std::string& to, std::string_view name, std::string_view value) const;
   /// Writes a frame. `more_headers` is a result of append_header().
   void frame(std::string_view command, std::initializer_list<Header> headers,
-             std::string_view more_headers = {}, std::string_view body = {});
+             std::string_view more_headers = {}, BodyView body = {});
   void receipt(std::string_view id) { frame("RECEIPT", {{"receipt-id", id}}); }
   void error(const Status& status, std::string_view more_headers = {});
   void heartbeat() {

@@ -47,7 +47,7 @@ Status Publisher::check(v1::MessageHeader& header) const {
   return error ? rabbitmq::translate_error(*error, context_.vhost) : Status();
 }
 
-void Publisher::publish(std::string_view header, std::string_view body, const std::string* receipt,
+void Publisher::publish(std::string_view header, BodyView body, const std::string* receipt,
                         Origin origin) {
   const bool is_awaited = receipt != nullptr || origin == Origin::kTransaction;
   context_.batches.add(is_awaited ? kAwaitedChannel : kUnawaitedChannel,

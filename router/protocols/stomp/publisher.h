@@ -22,8 +22,7 @@ class Publisher {
   /// Returns the serialized MessageHeader of the last convert(). Requires that it has succeeded.
   const std::string& header() const { return last_->serialized; }
   /// Publishes a message, and adds its receipt unless that is null.
-  void publish(std::string_view header, std::string_view body, const std::string* receipt,
-               Origin origin);
+  void publish(std::string_view header, BodyView body, const std::string* receipt, Origin origin);
   /// Closes the connection if a publish was rejected, because STOMP has no negative receipt.
   void on_confirm(const v1::Confirm& confirm);
   /// Stops reusing the last result of convert(). Call before the catalog can change.

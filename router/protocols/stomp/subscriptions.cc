@@ -368,7 +368,7 @@ void Subscriptions::on_delivery(const DeliveredBatch& delivery) {
     if (offset) output.append_header(lines, kStreamOffset, std::to_string(*offset));
     const bool redelivered = count.value > 0 || delivery.redelivered(message);
     output.frame("MESSAGE", {{"message-id", id}, {"redelivered", redelivered ? "true" : "false"}},
-                 lines += shared_lines, messages.body(message));
+                 lines += shared_lines, messages.body_view(message));
   }
   context_.link.on_delivered(delivery.consumer(), delivery.tag(delivery.count() - 1),
                              {start, output.offset() - 1});

@@ -43,8 +43,8 @@ Result<Step> Transactions::send(const Frame& frame) {
   SEGUE_RETURN_IF_ERROR(grow(found->second, sizeof(Send) + header.size() + frame.body.size() +
                                                 frame.text("receipt").size()));
   // The receipt is the message's confirm, so it waits for the commit.
-  found->second.sends.push_back({header, std::string(frame.body),
-                                 receipt == nullptr ? std::nullopt : std::optional(*receipt)});
+  found->second.sends.push_back(
+      {header, frame.body.keep(), receipt == nullptr ? std::nullopt : std::optional(*receipt)});
   return Step::kDone;
 }
 
@@ -86,7 +86,7 @@ Result<Step> Transactions::commit(const Frame& frame) {
   }
   // Free each body once it is copied, so that a large transaction does not take twice its size.
   for (auto& [header, body, receipt] : std::exchange(transaction.sends, {})) {
-    publisher_.publish(header, std::string(std::move(body)), receipt ? &*receipt : nullptr,
+    publisher_.publish(header, std::exchange(body, {}), receipt ? &*receipt : nullptr,
                        Publisher::Origin::kTransaction);
   }
   if (transaction.acknowledgements.empty()) {

@@ -35,7 +35,7 @@ class Transactions {
  private:
   struct Send {
     std::string header;
-    std::string body;
+    SharedBytes body;
     std::optional<std::string> receipt;
   };
   struct Transaction {

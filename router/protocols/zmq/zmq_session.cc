@@ -36,7 +36,14 @@ bool ZmqSession::deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies) 
   return shared_.output.send(peer_, stamp(frame), {bodies}, true, ZmqSocket::Bound::kWindow);
 }
 
+std::uint64_t ZmqSession::unsent_bytes() const {
+  const std::uint64_t queued = queued_bytes();
+  // A shared buffer can be slightly larger than the body in it.
+  return queued - std::min(queued, session_ == nullptr ? 0 : session_->shared_bytes());
+}
+
 void ZmqSession::on_opened(const Session& session) {
+  session_ = &session;
   shared_.output.set_logged_in(peer_, true);
   link_.renew(shared_.time.now);
   v1::RouterFrame frame;
@@ -55,7 +62,7 @@ void ZmqSession::on_closed(const Session& session, bool stopping) {
   shared_.timers.erase({timer_, session.id()});
   shared_.by_peer.erase(peer_);
   shared_.output.set_logged_in(peer_, false);
-  if (!stopping && unsent_bytes() > kMaxAbandonedBytes) shared_.output.disconnect(peer_);
+  if (!stopping && queued_bytes() > kMaxAbandonedBytes) shared_.output.disconnect(peer_);
 }
 
 void ZmqSession::set_timer(SessionId id, TimePoint time) {

@@ -53,8 +53,8 @@ class ZmqSession final : public SessionOutput {
   bool deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies) override;
   void on_closed(const Session& session, bool stopping) override;
   void on_login_delayed(Duration limit) override { shared_.output.extend_login(peer_, limit); }
-  std::uint64_t unsent_bytes() const override { return shared_.output.unsent_bytes(peer_); }
-  bool is_idle() const override { return unsent_bytes() == 0; }
+  std::uint64_t unsent_bytes() const override;
+  bool is_idle() const override { return queued_bytes() == 0; }
   Duration heartbeat() const override { return link_.heartbeat(); }
 
  private:
@@ -62,9 +62,12 @@ class ZmqSession final : public SessionOutput {
 
   template <typename Frame>
   std::string stamp(Frame& frame);
+  /// Returns the size of the frames that ZeroMQ has not written yet, with their shared bodies.
+  std::uint64_t queued_bytes() const { return shared_.output.unsent_bytes(peer_); }
 
   Shared& shared_;
   const std::string peer_;
+  const Session* session_ = nullptr;  // null until the login has succeeded
   Link link_;
   TimePoint next_login_heartbeat_;
   TimePoint timer_{};

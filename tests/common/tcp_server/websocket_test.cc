@@ -146,13 +146,26 @@ TEST(WebSocket, SendsEachFrameOfAProtocolOfTextAsOneMessage) {
   EXPECT_EQ(peer.output, "\x81\x03x\0\n\x82\x03\xff\0\n\x81\x01\n"s);
 }
 
+TEST(WebSocket, KeepsASharedBodyWithinItsMessage) {
+  WebSocketPeer peer({.subprotocols = {"mqtt"}, .is_text = true});
+  open_websocket(peer);
+  OutputQueue output;
+  for (const std::string& body : {"\0\n"s, "\xff\xff"s}) {
+    output.add("x"s);
+    output.add(SharedBytes::from(body));
+    output.add("\0\n"s);
+  }
+  EXPECT_EQ(peer.websocket.write(std::move(output)), 10u);
+  EXPECT_EQ(peer.output, "\x81\x05x\0\n\0\n\x82\x05x\xff\xff\0\n"s);
+}
+
 TEST(WebSocket, CountsOnlyWrittenPayload) {
   WebSocketPeer peer;
   open_websocket(peer);
   peer.room = 3;
-  EXPECT_EQ(peer.websocket.write("xyz"), 1u);
-  EXPECT_EQ(peer.websocket.write("uv"), 0u);
-  EXPECT_EQ(peer.websocket.write("w"), 0u);
+  EXPECT_EQ(peer.websocket.write("xyz"s), 1u);
+  EXPECT_EQ(peer.websocket.write("uv"s), 0u);
+  EXPECT_EQ(peer.websocket.write("w"s), 0u);
   for (const std::size_t expected : {1u, 2u, 2u, 2u, 3u, 4u, 5u, 5u}) {
     peer.make_room(1);
     EXPECT_EQ(peer.reported_written, expected);
@@ -174,10 +187,10 @@ TEST(WebSocket, SendsWaitingOutputBeforeItsCloseFrame) {
   WebSocketPeer peer;
   open_websocket(peer);
   peer.room = 0;
-  peer.websocket.write("x");
-  peer.websocket.write("y");
+  peer.websocket.write("x"s);
+  peer.websocket.write("y"s);
   peer.websocket.close(false);
-  peer.websocket.write("z");
+  peer.websocket.write("z"s);
   EXPECT_EQ(peer.queued, "\x82\x01x\x82\x01y\x88\x02\x03\xe8");
   EXPECT_TRUE(peer.closed);
 }

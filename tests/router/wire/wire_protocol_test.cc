@@ -7,6 +7,7 @@
 
 #include "common/crypto/password.h"
 #include "router/wire/delivery_tags.h"
+#include "tests/fakes/output_bytes.h"
 #include "tests/router/delivery/delivery_path_fixture.h"
 
 namespace segue::router {
@@ -107,7 +108,8 @@ using LineProtocol = ProtocolOf<LineConnection, WireServices>;
 
 struct RecordingSocket final : tcp::Socket {
   void read_until(std::uint64_t offset) override { allowed = offset; }
-  std::size_t write(std::string bytes) override {
+  std::size_t write(tcp::OutputQueue queue) override {
+    const std::string bytes = tcp::bytes_of(std::move(queue));
     output += bytes;
     return bytes.size();
   }

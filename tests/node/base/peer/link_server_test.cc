@@ -198,12 +198,25 @@ TEST_F(LinkServerTest, SplitsLargeOutput) {
   for (int i = 0; i < 3; ++i) {
     v1::NodeDelivery delivery;
     delivery.set_body_bytes(body.size());
-    server_->deliver(handler_.last, delivery, {body});
+    server_->deliver(handler_.last, delivery, {body.slice(0, 1), body.slice(1, body.size() - 1)});
   }
   run(router);
   ASSERT_EQ(router.frames.size(), 2u);
   EXPECT_EQ(router.frames[0].deliveries().deliveries_size(), 2);
   EXPECT_EQ(router.bodies[1].size(), body.size());
+}
+
+TEST_F(LinkServerTest, GivesASharedBodyAFrameOfItsOwn) {
+  Router router(network_, hello(), 1);
+  bring_up(router);
+  const std::vector<std::string> bodies{"a", std::string(kMinSharedBytes, 'x'), "b"};
+  for (const std::string& body : bodies) {
+    v1::NodeDelivery delivery;
+    delivery.set_body_bytes(body.size());
+    server_->deliver(handler_.last, delivery, {SharedBytes::from(body)});
+  }
+  run(router);
+  EXPECT_TRUE(router.bodies == bodies);
 }
 
 TEST_F(LinkServerTest, RefusesMisconfiguredPeersWithReason) {

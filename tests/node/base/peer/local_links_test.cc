@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "common/base/memory_account.h"
 #include "tests/fakes/fake_network.h"
 
 namespace segue::node {
@@ -33,6 +34,17 @@ TEST_F(LocalLinksTest, PassesPublishesAsObjectsAndCopiesTheirBodies) {
   EXPECT_EQ(message.bodies.view(), "onetwo");
   EXPECT_EQ(buffer.owner().use_count(), 1);
   EXPECT_FALSE(links_.has_frames());
+}
+
+TEST_F(LocalLinksTest, PassesALargeBodyByReferenceWithoutItsCharge) {
+  MemoryAccount sender;
+  const SharedBytes buffer = SharedBytes::from(std::string(kMinSharedBytes, 'x'));
+  v1::PeerFrame frame;
+  frame.mutable_publishes()->add_publishes();
+  ASSERT_TRUE(local_->send_frame(frame, {sender.charge(buffer)}));
+  const WireMessage message = next_request();
+  EXPECT_EQ(message.bodies.data(), buffer.data());
+  EXPECT_EQ(sender.used(), 0u);
 }
 
 TEST_F(LocalLinksTest, SerializesRequestsThatTheNodeMayStore) {

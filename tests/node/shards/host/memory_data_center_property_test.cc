@@ -415,6 +415,11 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     }
   }
 
+  std::ptrdiff_t count_unconfirmed_batches() const {
+    return std::ranges::count_if(batches_,
+                                 [](const auto& batch) { return !batch.second.confirmed; });
+  }
+
   /// Consumes all remaining messages and checks that none was lost, duplicated or reordered.
   void drain() {
     disk.commit_on_flush = true;
@@ -424,13 +429,14 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     for (int i = 0; i < 30; ++i) tick(std::chrono::seconds(1));
     check_output();
     ASSERT_EQ(center->state().blocked_reason(), "") << center->state().ShortDebugString();
-    // Resending may hit the memory limit, so it can take several rounds.
-    for (int round = 0; round < 10; ++round) {
+    // Resending may hit the memory limit, so it can take several rounds. Each must make progress.
+    while (const std::ptrdiff_t before = count_unconfirmed_batches()) {
       send_again();
       for (int i = 0; i < 20; ++i) tick();
       check_output();
+      if (HasFatalFailure()) return;
+      ASSERT_LT(count_unconfirmed_batches(), before) << center->state().ShortDebugString();
     }
-    if (HasFatalFailure()) return;
     for (std::uint64_t peer : {1u, 2u}) center->on_peer_lost(PeerId{peer});
     for (auto& [key, consumer] : consumers_) end_without_ack(consumer);
     consumers_.clear();
