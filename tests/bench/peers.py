@@ -94,8 +94,10 @@ def listening_pids(port):
 @contextlib.contextmanager
 def run_segue(options, directory, amqp=False, kind=Cluster, replicas=None):
     certificate, key = make_certificate(directory)
-    # Clients use TCP. The router reaches the node over a Unix socket, as with `segue up`.
+    # Clients use TCP. A single node is reached over a Unix socket, as with `segue up`. Replicas are linked as with
+    # `segue cluster init`: over TCP, and encrypted.
     with running_cluster(directory, kind, nodes=replicas or 1, replicas=replicas, production_defaults=True,
+                         host="127.0.0.1" if replicas else None, encrypted=bool(replicas),
                          router={"endpoint": f"tcp://127.0.0.1:{reserve_port()}", "amqps_listen": "127.0.0.1:0"},
                          settings={"tls": {"certificate_file": certificate, "key_file": key}}) as cluster:
         addresses = cluster.address(listener="amqp") if amqp else cluster.endpoint(), cluster.address(listener="amqps")
@@ -160,11 +162,14 @@ BROKERS = {
                       "durable queue, persistent messages: RabbitMQ 4 does not sync before a confirm"),
     "quorum": Broker("RabbitMQ quorum", run_rabbitmq, "one member: syncs before each confirm"),
     "replicated": Broker("Segue, three replicas", partial(run_segue, amqp=True, replicas=3),
-                         "over AMQP: all three replicas sync before each confirm", adapter="classic"),
+                         "over AMQP, with encrypted links in the cluster: all three replicas sync before each confirm",
+                         adapter="classic"),
     "replicated-native": Broker("Segue, three replicas, native", partial(run_segue, replicas=3),
-                                "over ZeroMQ: all three replicas sync before each confirm", adapter="segue"),
+                                "over ZeroMQ, with encrypted links in the cluster: all three replicas sync before each "
+                                "confirm", adapter="segue"),
     "quorum3": Broker("RabbitMQ, three replicas", run_rabbitmq_cluster,
-                      "quorum queues: two of three members sync before each confirm", adapter="quorum"),
+                      "quorum queues, with unencrypted links: two of three members sync before each confirm",
+                      adapter="quorum"),
     "nats": Broker("NATS JetStream", run_nats, "file storage, defaults: does not sync before a confirm"),
     "redis": Broker("Redis streams", run_redis, "`appendfsync always`: syncs before each reply"),
 }

@@ -58,9 +58,9 @@ class Table:
 
 @contextlib.contextmanager
 def segue_cluster(parent, factor=3, **settings):
-    """Runs a new cluster with the default configuration, except for `settings`."""
+    """Runs a new cluster with encrypted links and the default configuration, except for `settings`."""
     with running_cluster(parent, nodes=len(NODES), replicas=factor if factor > 1 else None, host="127.0.0.1",
-                         production_defaults=True, settings=settings) as cluster:
+                         encrypted=True, production_defaults=True, settings=settings) as cluster:
         wait_until_settled(cluster)
         yield cluster
 

@@ -86,7 +86,7 @@ class Cluster:
 
     With `host`, the processes use TCP on that address instead of Unix sockets. With
     `production_defaults`, the shard count, file sizes and limits are not reduced for speed. With
-    `slow_disks`, delay_syncs() can slow the nodes' disks down.
+    `slow_disks`, delay_syncs() can slow the nodes' disks down. With `encrypted`, the members share a cluster key.
 
     With `mqtt=True`, each router also has a plain MQTT listener. `mqtt` can also be a list of names from
     MQTT_LISTENERS. mqtt_address() returns a listener's host and port, which stay the same after a restart. Unless
@@ -102,7 +102,7 @@ class Cluster:
     """
 
     def __init__(self, directory, nodes=2, routers=1, settings=None, router=None, replicas=None, host=None,
-                 production_defaults=False, slow_disks=False, mqtt=(), stomp=()):
+                 production_defaults=False, slow_disks=False, mqtt=(), stomp=(), encrypted=False):
         self.directory = directory
         self.config_file = directory / "cluster.yaml"
         self.own_config_files = {}  # of the processes that do not use the shared one
@@ -139,6 +139,9 @@ class Cluster:
         if any(name.endswith("s") for name in optional) and "certificate_file" not in self.config.get("tls", {}):
             self.config["tls"] = self.config.get("tls", {}) | make_certificate(directory, "broker")
         self.certificate_file = self.config.get("tls", {}).get("certificate_file")
+        if encrypted:
+            subprocess.run([BIN / "segue", "keygen", directory / "cluster.key"], check=True, capture_output=True)
+            self.config.setdefault("security", {})["cluster_key_file"] = str(directory / "cluster.key")
         self._sync_library = directory / "failing_sync.so" if slow_disks else None
         if slow_disks:
             subprocess.run(["c++", "-shared", "-fPIC", "-o", self._sync_library,
