@@ -7,6 +7,7 @@ option(SEGUE_BENCH "Define the benchmark targets" ON)
 option(SEGUE_FUZZ "Build the fuzz targets (needs Clang)" OFF)
 option(SEGUE_PRECOMPILE "Precompile the common headers, which helps small batches but disables ccache" OFF)
 set(SEGUE_SANITIZE "" CACHE STRING "Sanitizers, as for -fsanitize=")
+set(SEGUE_PROFILE "" CACHE STRING "The step of profile-guided optimization: generate or use. See scripts/optimize.sh")
 # Most compile time goes into headers and templates, which a unity build processes once per batch.
 option(CMAKE_UNITY_BUILD "Compile source files in batches" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 64 CACHE STRING "Source files per batch")
@@ -40,13 +41,21 @@ add_compile_options(-fno-semantic-interposition -fno-plt)
 add_compile_options(-ffunction-sections)
 
 find_program(SEGUE_CCACHE ccache)
-if(SEGUE_CCACHE)
+if(SEGUE_CCACHE AND NOT SEGUE_PROFILE)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}
       CCACHE_NOHASHDIR=1 ${SEGUE_CCACHE})
 endif()
 if(SEGUE_SANITIZE)
   add_compile_options(-fsanitize=${SEGUE_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${SEGUE_SANITIZE})
+endif()
+if(SEGUE_PROFILE STREQUAL "generate")
+  add_compile_options(-fprofile-generate)
+  add_link_options(-fprofile-generate)
+elseif(SEGUE_PROFILE STREQUAL "use")
+  # Code that the training has not run is optimized as usual, instead of for size. The counters are not atomic, so code
+  # that several threads run can have small errors.
+  add_compile_options(-fprofile-use -fprofile-partial-training -fprofile-correction -Wno-missing-profile)
 endif()
 
 # Hardening of the libraries and programs that are shipped. _FORTIFY_SOURCE needs optimization, and hides
@@ -79,8 +88,8 @@ add_library(segue_options INTERFACE)
 target_include_directories(segue_options INTERFACE $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}>)
 target_compile_definitions(segue_options INTERFACE SEGUE_VERSION="${PROJECT_VERSION}")
 target_compile_options(segue_options INTERFACE -Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual)
-if(NOT SEGUE_SANITIZE)
-  # Sanitizer instrumentation causes false bounds and initialization warnings in GCC.
+if(NOT SEGUE_SANITIZE AND NOT SEGUE_PROFILE)
+  # Instrumentation and profiles cause false bounds and initialization warnings in GCC.
   target_compile_options(segue_options INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Werror>)
 endif()
 if(SEGUE_FUZZ)

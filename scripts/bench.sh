@@ -13,14 +13,6 @@ if [ -n "$(git status --porcelain -- . "${generated[@]/#/:!tests/bench/}")" ]; t
   commit+=' with uncommitted changes'
 fi
 
-# build_with_peer_load TARGET...
-build_with_peer_load() {
-  scripts/deps.sh --quiet peers
-  # CMake must run again if it last ran before the client libraries were installed.
-  grep -qs peer_load build/release/build.ninja || touch tests/bench/CMakeLists.txt
-  build release peer_load "$@"
-}
-
 scripts/deps.sh --quiet build
 if [ "${1:-}" = replication ]; then
   scripts/deps.sh --quiet test

@@ -9,7 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 trap 'rm -rf "$work"' EXIT
 umask 022
 
-readonly bin=build/release/bin dist=$PWD/build/dist
+readonly bin=build/optimized/bin dist=$PWD/build/dist
 readonly programs=(segue segue-node segue-router segue-server)
 # shellcheck disable=SC2016  # these are fields of dpkg-query
 readonly package_fields='${Package} ${Version} ${Architecture}\n'
@@ -85,7 +85,8 @@ make_bill_of_materials() {
 [ -z "$(git status --porcelain)" ] || die "the checkout has uncommitted changes" "commit or stash them first"
 scripts/deps.sh --quiet build package release
 prepare_podman
-build release "${programs[@]}" segue_client segue_embedded_queue
+build release segue_client segue_embedded_queue
+scripts/optimize.sh
 version=$($bin/segue --version | cut -d ' ' -f 2)
 commit=$(git rev-parse HEAD)
 name=segue-$version-linux-$(dpkg --print-architecture)
