@@ -257,9 +257,12 @@ void NodeCatalog::limit_completions(TimePoint now) {
 // A router that has lost the leader follows the catalog of every node. While a partition heals, a
 // router from the leader's side can connect first, and it does not follow this node.
 bool NodeCatalog::leader_may_be_active() const {
-  return reaches_leader() || std::ranges::any_of(peers_, [this](const auto& peer) {
-           return peer.second.kind == v1::PEER_KIND_ROUTER && !copy_.feed().applied_by(peer.first);
-         });
+  if (reaches_leader()) return true;
+  // With more nodes, an isolated leader waits for the absent routers. See limit_completions().
+  if (members_.size() > 2) return false;
+  return std::ranges::any_of(peers_, [this](const auto& peer) {
+    return peer.second.kind == v1::PEER_KIND_ROUTER && !copy_.feed().applied_by(peer.first);
+  });
 }
 
 void NodeCatalog::on_peer_up(PeerId peer, const PeerIdentity& identity) {
