@@ -33,7 +33,7 @@ class SharedBytes {
         data_(static_cast<const char*>(data)),
         size_(size) {}
 
-  /// Takes ownership of `storage`, which has data() and size(). Costs one allocation.
+  /// Takes over a container such as a string without a copy. `allocated_bytes` is its capacity.
   template <typename Storage>
   static SharedBytes adopt(Storage storage, std::size_t allocated_bytes) {
     auto buffer = std::make_shared<const BufferOf<Storage>>(allocated_bytes, std::move(storage));

@@ -34,12 +34,12 @@ class MemoryAccount {
     std::uint64_t bytes_;
   };
 
-  /// Returns the same bytes, whose buffer now counts until the result and all its slices are
-  /// destroyed. So do `extra` more bytes. The result also keeps the charges that `bytes` has in
-  /// other accounts, unless this account already counts the buffer. Requires a non-empty slice.
+  /// Returns the same slice, and counts its buffer plus `extra` bytes until the result and all its
+  /// slices are destroyed. The result also keeps the charges that `bytes` has in other accounts,
+  /// unless this account already counts the buffer. Requires a non-empty slice.
   SharedBytes charge(const SharedBytes& bytes, std::size_t extra = 0);
 
-  /// add() and remove() count memory that no object of this class follows.
+  /// add() and remove() count other memory. The caller must remove every byte that it adds.
   void add(std::uint64_t bytes) { used_->fetch_add(bytes, std::memory_order_relaxed); }
   void remove(std::uint64_t bytes) { used_->fetch_sub(bytes, std::memory_order_relaxed); }
   std::uint64_t used() const { return used_->load(std::memory_order_relaxed); }

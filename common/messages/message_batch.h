@@ -27,7 +27,7 @@ class MessageBatch {
   /// header. Returns FRAME_ERROR if the batch is empty, a header index is out of range, or the
   /// sizes do not add up to bodies.size().
   static Result<std::shared_ptr<const MessageBatch>> parse(SharedBytes batch, SharedBytes bodies);
-  /// Lets parse() allocate the batch together with its reference count.
+  /// Public only so that parse() can use std::make_shared. Call parse() instead.
   explicit MessageBatch(PrivateTag) {}
 
   std::uint32_t count() const { return static_cast<std::uint32_t>(offsets_.size() - 1); }

@@ -54,7 +54,7 @@ struct SocketEvent {
     kClosed,        // always last; `text` is the reason if the TLS handshake has failed
   };
 
-  /// Returns the input of a kData event.
+  /// Returns the bytes that the client has sent, if this event has the type kData.
   std::string_view data() const { return borrowed.empty() ? text : borrowed; }
 
   Type type;

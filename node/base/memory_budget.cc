@@ -21,8 +21,8 @@ struct ChargedCopy {
 
 SharedBytes MemoryBudget::track(const SharedBytes& bytes, std::size_t extra) {
   const std::size_t size = bytes.size();
-  // The limits on parts of the budget, such as the retained log, go by the sizes of the slices.
-  // They would not hold if a slice could keep many times its size alive.
+  // Copy a slice that is less than half of its buffer. Other limits, such as the one on log entries
+  // kept for a lagging replica, count only the slice and would miss the rest of the buffer.
   if (size > kCopyBelow && 2 * size >= bytes.owner()->allocated_bytes)
     return account_.charge(bytes, extra);
   return SharedBytes::adopt(ChargedCopy{std::string(bytes.view()), {account_, size + extra}}, size);

@@ -258,7 +258,7 @@ void NodeCatalog::limit_completions(TimePoint now) {
 // router from the leader's side can connect first, and it does not follow this node.
 bool NodeCatalog::leader_may_be_active() const {
   if (reaches_leader()) return true;
-  // With more nodes, an isolated leader waits for the absent routers. See limit_completions().
+  // With three or more nodes, an isolated leader completes no change while a router is missing.
   if (members_.size() > 2) return false;
   return std::ranges::any_of(peers_, [this](const auto& peer) {
     return peer.second.kind == v1::PEER_KIND_ROUTER && !copy_.feed().applied_by(peer.first);

@@ -48,7 +48,7 @@ NodeOutbox::Frame& NodeOutbox::frame_for(Kind kind, std::size_t bytes,
 
 void NodeOutbox::publish(const v1::ShardPublish& publish, const SharedBytes& bodies,
                          CatalogIndex required_index, std::uint64_t pairs) {
-  // Joining large bodies with others would copy them.
+  // Large bodies get a frame of their own, because a shared frame would need a copy of them.
   const bool own_frame = bodies.size() >= kMinSharedBytes;
   const std::size_t bytes = own_frame ? kFrameBytes
                                       : bodies.size() + publish.batch().size() +

@@ -14,8 +14,8 @@ bool is_local_route(const std::string& route) {
   return route.starts_with(kLocalRoutePrefix);
 }
 
-// Returns the bodies in one piece, as a socket would. The receiver counts them in its own budget.
-// They must not stay in the sender's, or slow consumers could use up the node's memory.
+// Joins the bodies into one buffer, and shares a single large body instead of copying it. The
+// result does not count against the sender's memory limit, so slow consumers cannot block the node.
 SharedBytes pass_on(const std::vector<SharedBytes>& bodies) {
   if (bodies.size() == 1 && bodies[0].is_worth_sharing()) return bodies[0].uncharged();
   std::size_t size = 0;

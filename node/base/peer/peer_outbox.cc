@@ -15,8 +15,8 @@ void clear_items(v1::NodeFrame& frame) {
   if (frame.has_queue_replies()) frame.mutable_queue_replies()->Clear();
 }
 
-/// Returns true if `bodies` should have a frame of their own. Joining them with others would copy
-/// them.
+/// Returns true if `bodies` is one large buffer. It then gets a frame of its own, because a frame
+/// that also has other bodies would need a copy of it.
 bool need_own_frame(const std::vector<SharedBytes>& bodies) {
   return bodies.size() == 1 && bodies[0].is_worth_sharing();
 }
