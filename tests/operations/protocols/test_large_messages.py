@@ -109,7 +109,7 @@ def small_server():
         yield server
 
 
-@pytest.mark.parametrize("kind", [SingleProcess, Cluster])
+@pytest.mark.parametrize("kind", [SingleProcess, pytest.param(Cluster, marks=pytest.mark.separate_processes)])
 def test_bodies_arrive_intact_on_every_transport(kind):
     with running_cluster(kind=kind, production_defaults=True, mqtt=MQTT_LISTENERS, stomp=STOMP_LISTENERS) as cluster, \
             contextlib.ExitStack() as stack:
