@@ -40,7 +40,11 @@ Result<ReadMessages> SegmentReader::read(QueueFiles& queue, const std::string& n
   const SegmentPrefetcher::Segment segment{queue.id, load.segment};
   const std::uint64_t chunk_bytes = files.direct ? kDirectReadBytes : kCachedReadBytes;
   const bool ahead = files.direct && context_.reads_ahead;
-  const bool sequential = last_segment_ == segment && last_end_ == wanted.front().offset;
+  const bool sequential =
+      load.wants_more && last_segment_ == segment && last_end_ == wanted.front().offset;
+  // The next load is probably as large as this one, and would not use more.
+  const std::uint64_t prefetch_bytes =
+      std::min(chunk_bytes, wanted.back().end - wanted.front().offset);
   std::vector<QuarantineRecord> damaged;
   std::span<const RecordLocation> rest(wanted);
   std::span<const RecordLocation> chunk = next_chunk(segment, rest, chunk_bytes);
@@ -52,7 +56,7 @@ Result<ReadMessages> SegmentReader::read(QueueFiles& queue, const std::string& n
       begin_prefetch(segment, files, next.front().offset, next.back().end);
     } else if (ahead && sequential && chunk.back().end < load.records_end) {
       begin_prefetch(segment, files, chunk.back().end,
-                     std::min(chunk.back().end + chunk_bytes, load.records_end));
+                     std::min(chunk.back().end + prefetch_bytes, load.records_end));
     }
     SEGUE_RETURN_IF_ERROR(decode_chunk(queue, *files.data, chunk, read, damaged));
     chunk = next;

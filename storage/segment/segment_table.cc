@@ -420,6 +420,7 @@ std::optional<SegmentLoad> SegmentTable::plan_load(Sequence from, Sequence throu
       ordinal = segment.validity.next_valid(end);
     }
     load.last = segment.sequences.at(load.ranges.back().second - 1);
+    load.wants_more = load.last < through;
     return load;
   }
   return {};

@@ -137,6 +137,7 @@ struct SegmentLoad {
   std::uint32_t messages = 0;     // number of messages written to the segment's files
   std::uint64_t records_end = 0;  // offset in the data file where the last written message ends
   Sequence last;                  // sequence number of the last message to read
+  bool wants_more = false;        // true if the caller has asked for messages after `last`
 };
 
 /// Tracks one queue's segments, in order, and which of their messages are settled. The table is
