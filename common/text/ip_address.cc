@@ -63,4 +63,12 @@ bool IpNetwork::contains(const IpAddress& address) const {
   return true;
 }
 
+std::string host_network(const std::string& address) {
+  in6_addr parsed{};
+  if (inet_pton(AF_INET6, address.c_str(), &parsed) != 1 || IN6_IS_ADDR_V4MAPPED(&parsed)) {
+    return address;
+  }
+  return "/" + std::string(reinterpret_cast<const char*>(&parsed), sizeof(parsed) / 2);
+}
+
 }  // namespace segue

@@ -24,6 +24,10 @@ class IpAddress {
   std::array<unsigned char, 16> bytes_{};
 };
 
+/// Returns a key for the addresses that one host may have: the first 64 bits of an IPv6 address,
+/// since a host can choose the rest freely. Returns any other text unchanged.
+std::string host_network(const std::string& address);
+
 /// A range of IP addresses.
 class IpNetwork {
  public:

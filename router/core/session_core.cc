@@ -60,6 +60,7 @@ void SessionCore::log_in(Session& session, Credentials credentials, CatalogIndex
       !paths_.authenticator.requires_login()) {
     return open_for_status(session);
   }
+  credentials.listener = session.identity().ends.local_port;
   // Require at least version 1, the entry that creates the cluster.
   index = std::max(index, CatalogIndex(1));
   // If the list of users is current, verify the login first. A peer then needs credentials to make

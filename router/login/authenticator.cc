@@ -82,7 +82,7 @@ void Authenticator::log_in(SessionId id, Credentials credentials, Callback callb
                                      time_.now + kMaxWaitForVerification};
   if (verdict == LoginCache::Verdict::kRight) return accept(id);
   if (verdict == LoginCache::Verdict::kWrong) attempt.state = Attempt::State::kQueuedAndWrong;
-  queue_.add(id, attempt.credentials);
+  queues_[attempt.credentials.listener].add(id, attempt.credentials);
   serve_waiting();
 }
 
@@ -90,7 +90,7 @@ void Authenticator::cancel(SessionId id) {
   const auto attempt = waiting_.extract(id);
   if (attempt.empty()) return;
   const Credentials& credentials = attempt.mapped().credentials;
-  queue_.remove(id, credentials);
+  queues_[credentials.listener].remove(id, credentials);
   // Leaving before its turn must not make a guess cheaper than one that is hashed.
   if (attempt.mapped().state == Attempt::State::kQueuedAndWrong)
     on_wrong_guess({id}, credentials, LoginQueue::kPauseAfterFailure);
@@ -146,13 +146,23 @@ void Authenticator::on_tick() {
                      "too many logins are waiting at this router; retry or use another router"));
   }
   for (const auto& [id, reason] : due) refuse(id, reason);
-  queue_.on_tick(time_.now);
+  for (auto& [listener, queue] : queues_) queue.on_tick(time_.now);
   serve_waiting();
+}
+
+std::optional<LoginQueue::Turn> Authenticator::take_turn() {
+  for (std::size_t i = 0; i < queues_.size(); ++i) {
+    auto next = queues_.upper_bound(last_listener_);
+    if (next == queues_.end()) next = queues_.begin();
+    last_listener_ = next->first;
+    if (const auto turn = next->second.take(time_.now)) return turn;
+  }
+  return std::nullopt;
 }
 
 void Authenticator::serve_waiting() {
   while (running_hashes_ < allowed_hashes_) {
-    const std::optional<LoginQueue::Turn> turn = queue_.take(time_.now);
+    const std::optional<LoginQueue::Turn> turn = take_turn();
     if (!turn) return;
     Attempt& attempt = waiting_.at(turn->id);
     // Consult the cache only when it is the attempt's turn. Otherwise the lack of an immediate
@@ -200,7 +210,7 @@ void Authenticator::on_verified(const Verification& verification) {
   }
   // If the hash has changed in the meantime, the attempt is verified again.
   if (verification.hash != hash_of(credentials.user)) {
-    if (is_waiting(id)) queue_.add(id, credentials);
+    if (is_waiting(id)) queues_[credentials.listener].add(id, credentials);
     return;
   }
   allowed_hashes_ = std::min(allowed_hashes_ + 1, options_.max_hashes);
@@ -228,7 +238,11 @@ void Authenticator::on_wrong_guess(LoginQueue::Turn turn, const Credentials& cre
                                    Duration cost) {
   ++failures_;
   allowed_hashes_ = 1;
-  queue_.on_failure(turn, credentials, cost, time_.now);
+  // The address pauses on every listener, or each would multiply the rate of its guesses.
+  for (auto& [listener, queue] : queues_) {
+    queue.on_failure({turn.id, turn.overtook && listener == credentials.listener}, credentials,
+                     cost, time_.now);
+  }
   audit_.write_unlimited("audit_login_failed",
                          {{"user", credentials.user}, {"address", credentials.address}});
 }

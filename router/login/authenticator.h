@@ -79,6 +79,8 @@ class Authenticator {
   Status check_possible(const Credentials& credentials) const;
   /// Returns the user's password hash, or "" if the user is unknown or has no password.
   std::string hash_of(const std::string& user) const;
+  /// Returns the next login of the next listener that has one.
+  std::optional<LoginQueue::Turn> take_turn();
   void serve_waiting();
   void verify(LoginQueue::Turn turn, const Credentials& credentials);
   void on_verified(const Verification& verification);
@@ -94,7 +96,8 @@ class Authenticator {
   const LoopTime& time_;
   AuditLog& audit_;
   LoginCache cache_;
-  LoginQueue queue_;
+  std::map<std::uint16_t, LoginQueue> queues_;  // by listener
+  std::uint16_t last_listener_ = 0;
   std::map<SessionId, Attempt> waiting_;
   std::size_t running_hashes_ = 0;
   /// Grows with each correct password, and returns to 1 after a wrong one. More threads therefore

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 namespace segue::router {
@@ -15,6 +16,8 @@ struct Credentials {
   bool verified = false;
   /// True if the configuration names the user, for a client without credentials.
   bool is_default_user = false;
+  /// The port to which the client has connected, or 0. The listeners' logins take turns.
+  std::uint16_t listener = 0;
 };
 
 }  // namespace segue::router

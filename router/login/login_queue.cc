@@ -1,10 +1,9 @@
 #include "router/login/login_queue.h"
 
-#include <arpa/inet.h>
-#include <netinet/in.h>
-
 #include <algorithm>
 #include <chrono>
+
+#include "common/text/ip_address.h"
 
 namespace segue::router {
 
@@ -15,20 +14,10 @@ constexpr Duration kFailedLoginRetention = std::chrono::seconds(30);
 // so that a stream of new addresses cannot starve the others.
 constexpr std::int64_t kHeadStartTurns = 256;
 
-/// Returns the first 64 bits of an IPv6 address, since one host can choose the rest freely. Returns
-/// any other address unchanged.
-std::string network_of(const std::string& address) {
-  in6_addr parsed{};
-  if (inet_pton(AF_INET6, address.c_str(), &parsed) != 1 || IN6_IS_ADDR_V4MAPPED(&parsed)) {
-    return address;
-  }
-  return "/" + std::string(reinterpret_cast<const char*>(&parsed), sizeof(parsed) / 2);
-}
-
 }  // namespace
 
 void LoginQueue::add(SessionId id, const Credentials& credentials) {
-  auto& [network, address] = *addresses_.try_emplace(network_of(credentials.address)).first;
+  auto& [network, address] = *addresses_.try_emplace(host_network(credentials.address)).first;
   if (address.waiting.empty()) {
     address.position =
         order_.emplace(address.last_turn.value_or(turns_ - kHeadStartTurns), network);
@@ -37,7 +26,7 @@ void LoginQueue::add(SessionId id, const Credentials& credentials) {
 }
 
 void LoginQueue::remove(SessionId id, const Credentials& credentials) {
-  const auto entry = addresses_.find(network_of(credentials.address));
+  const auto entry = addresses_.find(host_network(credentials.address));
   if (entry != addresses_.end()) erase(entry, id);
 }
 
@@ -70,7 +59,7 @@ std::optional<LoginQueue::Turn> LoginQueue::take(TimePoint now) {
 
 void LoginQueue::on_failure(Turn turn, const Credentials& credentials, Duration cost,
                             TimePoint now) {
-  Address& address = addresses_[network_of(credentials.address)];
+  Address& address = addresses_[host_network(credentials.address)];
   address.paused_until = std::max(address.paused_until + cost, now) + kPauseAfterFailure;
   address.last_turn = turns_;
   address.failed_user = credentials.user;
