@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds and runs the broker benchmarks. The arguments are passed to broker_matrix, or to a script in tests/bench if the
-# first is "replication", "migration", "one-queue", "instructions", "recovery", "mqtt", "protocols" or "--peers".
+# first is "replication", "migration", "one-queue", "instructions", "recovery", "mqtt", "fleet", "protocols" or
+# "--peers".
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
@@ -8,7 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 commit=$(git rev-parse --short HEAD)
 generated=(RESULTS.md results.json scaling.svg churn.svg PEERS.md peers.json peers.svg {SINGLE,REPLICAS,NATIVE}.md
-  {single,replicas,native}.{json,svg} MQTT.md mqtt.json PROTOCOLS.md protocols.json)
+  {single,replicas,native}.{json,svg} MQTT.md mqtt.json fleet.json PROTOCOLS.md protocols.json)
 if [ -n "$(git status --porcelain -- . "${generated[@]/#/:!tests/bench/}")" ]; then
   commit+=' with uncommitted changes'
 fi
@@ -29,6 +30,11 @@ if [ "${1:-}" = mqtt ]; then
   scripts/deps.sh --quiet test
   build release segue_programs mqtt_load
   exec /usr/bin/python3 -B tests/bench/mqtt.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"
+fi
+if [ "${1:-}" = fleet ]; then
+  scripts/deps.sh --quiet test
+  build release segue_programs
+  exec /usr/bin/python3 -B tests/bench/fleet.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"
 fi
 if [ "${1:-}" = protocols ]; then
   build_with_peer_load segue_programs

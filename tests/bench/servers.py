@@ -32,8 +32,8 @@ def is_listening(port):
 
 
 @contextlib.contextmanager
-def server(command, port, directory, environment=None, stop_signal=signal.SIGTERM):
-    """Runs a command, from the time at which it listens on `port` until the end of the block."""
+def server(command, port, directory, environment=None, stop_signal=signal.SIGTERM, wait=True):
+    """Runs a command until the end of the block. With `wait`, the block starts once the command listens on `port`."""
     log = directory / f"{Path(command[0]).name}-{port}.log"
     with open(log, "w") as output:
         process = subprocess.Popen(
@@ -41,7 +41,7 @@ def server(command, port, directory, environment=None, stop_signal=signal.SIGTER
         )
     try:
         deadline = time.monotonic() + START_TIMEOUT
-        while not is_listening(port):
+        while wait and not is_listening(port):
             if process.poll() is not None or time.monotonic() > deadline:
                 sys.exit(f"error: {command[0]} did not start:\n{log.read_text()}")
             time.sleep(0.02)  # no backoff, because the migration test must reconnect as soon as the port opens
@@ -96,7 +96,7 @@ class RabbitMq:
     def __exit__(self, *_):
         self._stack.close()
 
-    def start(self, number):
+    def start(self, number, wait=True):
         names = [f"bench{peer}@localhost" for peer in range(number + 1)]
         settings = [f"listeners.tcp.1 = 127.0.0.1:{self.ports[number]}", *self._settings]
         plugins = ["rabbitmq_management_agent"] if self._management_port else []
@@ -114,8 +114,8 @@ class RabbitMq:
         enabled.write_text(f"[{', '.join([*plugins, *self._plugins])}].\n")
         own = {"RABBITMQ_NODENAME": names[-1], "RABBITMQ_DIST_PORT": str(self._distribution_ports[number]),
                "RABBITMQ_CONFIG_FILE": str(config), "RABBITMQ_ENABLED_PLUGINS_FILE": str(enabled)}
-        self._nodes[number].enter_context(
-            server([self._program], self.ports[number], self._directory, self._environment | own, self._stop_signal))
+        self._nodes[number].enter_context(server(
+            [self._program], self.ports[number], self._directory, self._environment | own, self._stop_signal, wait))
 
     def stop(self, number):
         self._nodes[number].close()
