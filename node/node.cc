@@ -56,6 +56,7 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   options.durability_sync = config.durability.sync;
   options.peer_delivery_bytes = config.limits.router_delivery_bytes;
   options.peer_sessions = config.limits.max_sessions;
+  options.qos0_queue_bytes = config.mqtt.qos0_queue_bytes;
   options.routers = config.routers.size();
   options.router_absence = config.timeouts.router_absence;
   // Keep dead-letter batches well below the max frame size, so that each also fits in one

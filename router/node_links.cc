@@ -22,6 +22,7 @@ NodeLink::Options link_options(const ClusterConfig& config, const RouterConfig& 
   const MemoryShares shares{self.memory_limit};
   options.hello.set_total_delivery_bytes(shares.delivery_bytes());
   options.hello.set_memory_limit(self.memory_limit);
+  options.hello.set_returns_loans(true);
   options.hello.set_incarnation(incarnation);
   options.heartbeat = config.timeouts.link_heartbeat;
   options.reconnect_min = config.timeouts.reconnect_min;

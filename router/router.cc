@@ -329,7 +329,7 @@ void Router::on_socket_event(tcp::SocketEvent& event) {
   // Skip reading the clock for incoming data. It is only buffered here, and end_iteration() updates
   // the time before it parses the data.
   if (event.type != tcp::SocketEvent::Type::kData) update_time();
-  components_->memory.on_input(event.text.size());
+  components_->memory.on_input(event.data().size());
   components_->wire.on_event(event);
 }
 
@@ -385,6 +385,7 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   components_->catalog_leader.forget(*node);
   components_->node_went_down = true;
   node->outbox.clear();
+  node->borrowed = {};
   components_->log.warn("node_down", {{"node", id}, {"reason", reason}});
   components_->node_requests.on_node_down(*node);
   components_->catalog_requests.on_node_down(*node);
@@ -421,6 +422,9 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
       relay_rate_use(components_->catalog.state(), components_->routes, *node,
                      frame.consumer_events());
       components_->delivery.on_consumer_events(*node, frame.consumer_events());
+      for (const v1::ConsumerEvent& event : frame.consumer_events().events()) {
+        if (event.has_congested_vhost()) components_->memory.on_congestion(event.congested_vhost());
+      }
       break;
     case v1::NodeFrame::kQueueReplies:
       return components_->node_requests.on_replies(*node, *frame.mutable_queue_replies(), bodies);
@@ -532,7 +536,7 @@ void Router::begin_drain() {
 
 bool Router::drained() const {
   return components_->publish.shards().in_flight() == 0 &&
-         components_->publish.scheduler().idle() &&
+         components_->publish.scheduler().empty() &&
          std::ranges::all_of(components_->wire.protocols(),
                              [](const auto& protocol) { return protocol.second->drained(); });
 }

@@ -146,6 +146,9 @@ class RouterProcessImpl final : public RouterProcess, private ClientOutput {
   std::uint64_t received_bytes(const std::string& peer) override {
     return clients_.received_bytes(peer);
   }
+  std::uint64_t delivered_bytes(std::string_view peer) override {
+    return clients_.delivered_bytes(peer);
+  }
   SocketEnds ends(std::string_view peer) override { return clients_.ends(peer); }
   std::uint64_t unsent_bytes(std::string_view peer) override { return clients_.unsent_bytes(peer); }
   void disconnect(std::string_view peer) override { clients_.close(peer); }

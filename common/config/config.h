@@ -190,6 +190,7 @@ struct MqttConfig {
   std::string exchange = "amq.topic";
   std::string anonymous_user;  // the user of clients without credentials; empty to refuse them
   std::uint32_t prefetch = 128;
+  std::uint64_t qos0_queue_bytes = 16ull << 20;
   std::chrono::milliseconds max_session_expiry{std::chrono::hours(24)};
   std::chrono::milliseconds max_keep_alive{0};  // 0 accepts any interval that a client requests
   std::vector<std::string> allowed_origins;     // of WebSocket clients, as shell patterns

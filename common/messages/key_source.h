@@ -28,6 +28,7 @@ class KeySource {
   /// Accepts "routing-key", "correlation-id" and "header:NAME". Returns nullopt for anything else.
   static std::optional<KeySource> parse(std::string_view text);
 
+  Kind kind() const { return kind_; }
   /// Returns a hash that identifies this source.
   std::uint64_t id() const { return id_of(kind_, header_name_); }
   static std::uint64_t id_of(Kind kind, std::string_view header_name = {});

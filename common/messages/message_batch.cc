@@ -80,6 +80,8 @@ Result<MessageBatchPtr> MessageBatch::parse(SharedBytes batch, SharedBytes bodie
   parsed->mean_header_bytes_ =
       header_index.empty() ? parsed->headers_[0].size() : header_bytes / count;
   parsed->find_message_times();
+  for (std::uint32_t i = 0; parsed->bodies_.size() >= kMinSharedBytes && i < count; ++i)
+    parsed->any_large_body_ |= parsed->body_size(i) >= kMinSharedBytes;
   return MessageBatchPtr(std::move(parsed));
 }
 

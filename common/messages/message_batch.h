@@ -68,6 +68,8 @@ class MessageBatch {
   bool any_delayed() const { return any_delayed_; }
   /// Returns true if any header has extra_routing_keys.
   bool any_extra_keys() const { return any_extra_keys_; }
+  /// Returns true if any body has at least kMinSharedBytes.
+  bool any_large_body() const { return any_large_body_; }
   /// Returns the message's earliest delivery time in Unix milliseconds, given its arrival time.
   std::int64_t due(std::uint32_t message, std::int64_t arrived_ms) const {
     return any_delayed_ ? times_[header_number(message)].due(arrived_ms) : arrived_ms;
@@ -106,6 +108,7 @@ class MessageBatch {
   std::vector<MessageTimes> times_;
   bool any_delayed_ = false;
   bool any_extra_keys_ = false;
+  bool any_large_body_ = false;
 };
 
 using MessageBatchPtr = std::shared_ptr<const MessageBatch>;

@@ -114,6 +114,19 @@ void each_header(std::string_view header,
              [&](std::string_view key, std::string_view value) { visit(key, id_in(value)); });
 }
 
+bool is_mqtt_qos0(std::string_view header) {
+  bool is_qos0 = false;
+  each_property(header, v1::Properties::kMqttFieldNumber, [&](std::string_view mqtt) {
+    is_qos0 = true;
+    for_each_field(
+        mqtt, [](std::uint64_t /*field*/, std::string_view /*bytes*/) {},
+        [&](std::uint64_t field, std::uint64_t value) {
+          if (field == v1::MqttProperties::kQosFieldNumber) is_qos0 = value == 0;
+        });
+  });
+  return is_qos0;
+}
+
 std::string header_text(std::string_view value) {
   // An encoded integer starts with a control character, unlike any ordinary text.
   v1::FieldValue integer;

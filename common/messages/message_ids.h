@@ -25,6 +25,9 @@ std::string_view find_header(std::string_view header, std::string_view name);
 void each_header(std::string_view header,
                  const std::function<void(std::string_view, std::string_view)>& visit);
 
+/// Returns true if an MQTT client has published the message with QoS 0.
+bool is_mqtt_qos0(std::string_view header);
+
 /// Converts a value from find_header() to text. An integer becomes its decimal digits.
 std::string header_text(std::string_view value);
 

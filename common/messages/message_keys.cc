@@ -19,7 +19,9 @@ MessageKeys::Key key_with_text(std::string_view text) {
 }  // namespace
 
 MessageKeys::Key MessageKeys::find(const KeySource& source) {
-  if (++lookups_ <= kScansBeforeIndex) return key_with_text(source.find(header_));
+  // The routing key is found without a scan of the application headers.
+  if (source.kind() == KeySource::Kind::kRoutingKey || ++lookups_ <= kScansBeforeIndex)
+    return key_with_text(source.find(header_));
   if (index_.empty()) build_index();
   // If a name occurs twice, its last value counts.
   const std::uint64_t id = source.id();
@@ -27,10 +29,14 @@ MessageKeys::Key MessageKeys::find(const KeySource& source) {
   return after != index_.begin() && std::prev(after)->source == id ? std::prev(after)->key : Key();
 }
 
+bool MessageKeys::is_mqtt_qos0() {
+  if (!is_mqtt_qos0_) is_mqtt_qos0_ = segue::is_mqtt_qos0(header_);
+  return *is_mqtt_qos0_;
+}
+
 void MessageKeys::build_index() {
   using Kind = KeySource::Kind;
-  for (const Kind kind :
-       {Kind::kGroupId, Kind::kRoutingKey, Kind::kCorrelationId, Kind::kDeduplicationId})
+  for (const Kind kind : {Kind::kGroupId, Kind::kCorrelationId, Kind::kDeduplicationId})
     index_.push_back({KeySource::id_of(kind), key_with_text(KeySource(kind).find(header_))});
   each_header(header_, [this](std::string_view name, std::string_view value) {
     if (!name.empty())

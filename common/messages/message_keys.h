@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string_view>
 #include <vector>
 
@@ -24,6 +25,8 @@ class MessageKeys {
   explicit MessageKeys(std::string_view header) : header_(header) {}
 
   Key find(const KeySource& source);
+  /// Returns is_mqtt_qos0() of the header, which is scanned only once.
+  bool is_mqtt_qos0();
 
  private:
   struct Entry {
@@ -35,6 +38,7 @@ class MessageKeys {
 
   std::string_view header_;
   std::uint64_t lookups_ = 0;
+  std::optional<bool> is_mqtt_qos0_;
   std::vector<Entry> index_;  // sorted by source
 };
 

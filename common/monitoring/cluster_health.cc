@@ -53,6 +53,13 @@ void add_node_alarms(const v1::ClusterStatusOk& cluster, const v1::NodeDescripti
   if (std::string problem = resize_problem(node); !problem.empty()) {
     alarms.push_back({v1::ALARM_RESIZE_BLOCKED, node.id(), std::move(problem), false});
   }
+  if (node.vhosts_out_of_keys() > 0) {
+    alarms.push_back({v1::ALARM_KEYS_FULL, node.id(),
+                      fmt::format("it has no memory for new retained topics or last-value keys in "
+                                  "{}. Remove some, or raise the node's memory_limit",
+                                  counted(node.vhosts_out_of_keys(), "virtual host")),
+                      false});
+  }
   if (node.clock_skew_ms() != 0) {
     alarms.push_back(
         {v1::ALARM_CLOCK_SKEW, node.id(),

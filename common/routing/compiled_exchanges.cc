@@ -14,6 +14,15 @@ namespace {
 constexpr std::uint64_t kLookupWork = 50;
 constexpr std::uint64_t kTargetWork = 20;
 
+bool is_qos0_subscription(const v1::BindingDefinition& binding) {
+  if (!binding.to_exchange().empty() || !is_mqtt_session_queue(binding.queue())) return false;
+  const auto options = binding.arguments().find(kMqttOptionsArgument);
+  if (options == binding.arguments().end()) return false;
+  const FieldValues& fields = options->second.table_value().fields();
+  const auto qos = fields.find("qos");
+  return qos != fields.end() && qos->second.int_value() == 0;
+}
+
 }  // namespace
 
 // ---- walks
@@ -37,10 +46,15 @@ void RouteWalk::visit(ExchangeNumber exchange, bool delayed) {
 void RouteWalk::remove_duplicates() {
   // A path without a delay sorts first, and so takes precedence.
   std::sort(destinations_.begin(), destinations_.end());
-  const auto same = [](const Destination& a, const Destination& b) { return a.queue == b.queue; };
-  destinations_.erase(std::unique(destinations_.begin(), destinations_.end(), same),
-                      destinations_.end());
-  distinct_ = destinations_.size();
+  distinct_ = 0;
+  for (const Destination& next : destinations_) {
+    if (distinct_ > 0 && destinations_[distinct_ - 1].queue == next.queue) {
+      destinations_[distinct_ - 1].is_qos0 &= next.is_qos0;
+    } else {
+      destinations_[distinct_++] = next;
+    }
+  }
+  destinations_.resize(distinct_);
 }
 
 CompiledExchanges::CompiledExchanges(const CatalogState& state, std::size_t max_cache_bytes)
@@ -105,7 +119,7 @@ void CompiledExchanges::step(const RoutedMessage& message, RouteWalk& walk, Rout
     if (walk.max_hops_ > 0) record_hops(*exchange, walk);
     for (const RouteTarget target : targets_) {
       if (target.is_queue()) {
-        walk.destinations_.push_back({target.queue(), visit.second});
+        walk.destinations_.push_back({target.queue(), visit.second, target.is_qos0()});
       } else {
         walk.visit(target.exchange(), visit.second);
       }
@@ -215,9 +229,9 @@ void CompiledExchanges::bind(ExchangeNumber number, Exchange& exchange,
   const bool to_queue = binding.to_exchange().empty();
   const v1::QueueDefinition* queue = nullptr;
   if (to_queue && (queue = state_.find_queue(binding.vhost(), binding.queue())) == nullptr) return;
-  const RouteTarget target = to_queue
-                                 ? RouteTarget(QueueId(queue->id()))
-                                 : RouteTarget(number_of({binding.vhost(), binding.to_exchange()}));
+  RouteTarget target = to_queue ? RouteTarget(QueueId(queue->id()))
+                                : RouteTarget(number_of({binding.vhost(), binding.to_exchange()}));
+  if (is_qos0_subscription(binding)) target.set_qos0();
   const Status bound = exchange.router->bind({BindingNumber(binding.number()), target,
                                               to_queue ? binding.queue() : binding.to_exchange(),
                                               binding.routing_key(), binding.arguments()});

@@ -22,6 +22,8 @@ struct Destination {
   QueueId queue;
   /// True if every path to the queue passes a delayed exchange, so that `x-delay` applies.
   bool delayed = false;
+  /// True if every binding that has selected the queue stores an MQTT subscription with QoS 0.
+  bool is_qos0 = false;
 
   // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
   auto operator<=>(const Destination&) const = default;

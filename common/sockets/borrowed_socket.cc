@@ -67,6 +67,13 @@ std::uint64_t BorrowedSocket::received_bytes() const {
   return is_open() ? info.tcpi_bytes_received : 0;
 }
 
+std::uint64_t BorrowedSocket::delivered_bytes() const {
+  tcp_info info{};
+  socklen_t size = sizeof info;
+  if (getsockopt(descriptor_, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return 0;
+  return is_open() ? info.tcpi_bytes_acked : 0;
+}
+
 SocketCloser::SocketCloser()
     : placeholder_(eventfd(0, EFD_CLOEXEC)), duplicate_(eventfd(0, EFD_CLOEXEC)) {
   SEGUE_CHECK(placeholder_ >= 0 && duplicate_ >= 0);

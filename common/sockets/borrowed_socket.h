@@ -35,6 +35,8 @@ class BorrowedSocket {
   SocketEnds ends() const { return is_open() ? socket_ends(descriptor_) : SocketEnds(); }
   /// Returns the number of bytes received so far, or 0 for a Unix socket or a closed socket.
   std::uint64_t received_bytes() const;
+  /// Like received_bytes(), for the output that has reached the peer's machine.
+  std::uint64_t delivered_bytes() const;
 
  private:
   friend class SocketCloser;

@@ -3,8 +3,13 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <deque>
+#include <functional>
+#include <iterator>
+#include <map>
+#include <tuple>
 #include <utility>
+
+#include "common/text/ip_address.h"
 
 namespace segue {
 namespace {
@@ -23,11 +28,63 @@ constexpr std::string_view kTooMuchBeforeLogin = "the peer sent too much data be
 constexpr std::string_view kInputExceedsMemory =
     "unread input from clients does not fit in memory_limit";
 
+std::size_t excess(std::size_t count, std::size_t limit) {
+  return count - std::min(count, limit);
+}
+
+/// A connection that has not logged in.
+struct Candidate {
+  bool awaits_handshake;
+  TimePoint since;
+  ConnectionGuard::Id id;
+  std::string_view network;
+  std::size_t rank = 0;
+};
+
+/// Selects `count` connections to close, each from the address that has the most.
+///
+/// The half that is furthest along is spared, so that slow clients finish however many others
+/// arrive. Of the rest, the oldest goes if it has had its grace period, and otherwise the newest.
+/// A quick client then gets in even beside idle connections from its own address.
+std::vector<ConnectionGuard::Id> choose_victims(std::vector<Candidate> line, std::size_t count,
+                                                TimePoint now) {
+  std::ranges::sort(line, {}, [](const Candidate& one) {
+    return std::tuple(one.awaits_handshake, one.since, one.id);
+  });
+  const auto has_had_time = [&](const Candidate& one) {
+    return now - one.since >= kLoginGracePeriod;
+  };
+  const auto spared_end = line.begin() + static_cast<std::ptrdiff_t>(line.size() / 2);
+  const auto young = std::stable_partition(spared_end, line.end(), has_had_time);
+  std::vector<Candidate> order(spared_end, young);
+  order.insert(order.end(), line.rbegin(), std::make_reverse_iterator(young));
+  order.insert(order.end(), std::make_reverse_iterator(spared_end), line.rend());
+
+  // A connection ranks by the number that its address has left when it is the next to go.
+  std::unordered_map<std::string_view, std::size_t> left;
+  for (const Candidate& one : order) ++left[one.network];
+  for (Candidate& one : order) one.rank = left[one.network]--;
+  std::ranges::stable_sort(order, std::greater(), &Candidate::rank);
+  std::vector<ConnectionGuard::Id> victims;
+  for (std::size_t i = 0; i < count; ++i) victims.push_back(order[i].id);
+  return victims;
+}
+
 }  // namespace
 
-void ConnectionGuard::add(Id id, std::string address, TimePoint now) {
-  connections_[id].address = std::move(address);
+void ConnectionGuard::add(Id id, const std::string& address, TimePoint now,
+                          std::uint32_t listener) {
+  connections_[id].listener = listener;
+  set_address(id, address);
   pending_[id] = {now, now + limits_.login_timeout};
+}
+
+void ConnectionGuard::enter(Id id, Stage stage, TimePoint now) {
+  const auto found = pending_.find(id);
+  if (found == pending_.end()) return;
+  found->second.stage = stage;
+  found->second.deadline =
+      now + (stage == Stage::kLogin ? limits_.login_timeout : kHandshakeTimeout);
 }
 
 void ConnectionGuard::remove(Id id) {
@@ -35,9 +92,9 @@ void ConnectionGuard::remove(Id id) {
   pending_.erase(id);
 }
 
-void ConnectionGuard::set_address(Id id, std::string address) {
+void ConnectionGuard::set_address(Id id, const std::string& address) {
   const auto found = connections_.find(id);
-  if (found != connections_.end()) found->second.address = std::move(address);
+  if (found != connections_.end()) found->second.network = host_network(address);
 }
 
 void ConnectionGuard::on_message(Id id, std::uint64_t bytes) {
@@ -96,38 +153,33 @@ std::optional<std::uint64_t> ConnectionGuard::ScanSchedule::take(TimePoint now,
   return resident - std::exchange(lowest_resident, resident);
 }
 
-// Evicts from the address with the most pending connections, so that a flood from one address does
-// not lock out the others.
+// Evicts from the listener with the most pending connections, so that a flood there does not lock
+// out the others.
 void ConnectionGuard::limit_connections(TimePoint now) {
-  const auto over_file_limit = [&] { return connections_.size() > limits_.max_connections; };
-  const auto too_many = [&] {
-    return pending_.size() > (over_file_limit() ? 0 : kMaxPendingConnections);
-  };
-  if (!too_many()) return;
+  const std::size_t over_files = excess(connections_.size(), limits_.max_connections);
+  const std::size_t total = std::max(std::min(over_files, pending_.size()),
+                                     excess(pending_.size(), kMaxPendingConnections));
+  if (total == 0) return;
   const std::string reason =
-      over_file_limit()
+      over_files > 0
           ? fmt::format("the limit on open files allows only {} connections; raise it (ulimit -n)",
                         limits_.max_connections)
           : "too many connections are waiting to log in";
 
-  using Group = std::deque<std::pair<TimePoint, Id>>;  // oldest first
-  std::unordered_map<std::string, Group> by_address;
+  std::map<std::uint32_t, std::vector<Candidate>> by_listener;
   for (const auto& [id, pending] : pending_) {
-    by_address[connections_.at(id).address].emplace_back(pending.since, id);
+    const Connection& connection = connections_.at(id);
+    by_listener[connection.listener].push_back(
+        {pending.stage == Stage::kAwaitingHandshake, pending.since, id, connection.network});
   }
-  for (auto& [address, group] : by_address) std::sort(group.begin(), group.end());
-  while (too_many()) {
-    const auto busiest =
-        std::max_element(by_address.begin(), by_address.end(), [](const auto& a, const auto& b) {
-          if (a.second.size() != b.second.size()) return a.second.size() < b.second.size();
-          return a.second.front() > b.second.front();
-        });
-    Group& group = busiest->second;
-    const bool oldest_had_time = now - group.front().first >= kLoginGracePeriod;
-    const auto victim = oldest_had_time ? group.begin() : group.end() - 1;
-    evict(victim->second, reason);
-    group.erase(victim);
-    if (group.empty()) by_address.erase(busiest);
+  std::map<std::uint32_t, std::size_t> surplus;  // by listener
+  for (std::size_t i = 0; i < total; ++i) {
+    const auto kept = [&](const auto& line) { return line.second.size() - surplus[line.first]; };
+    ++surplus[std::ranges::max_element(by_listener, {}, kept)->first];
+  }
+  for (const auto& [listener, count] : surplus) {
+    for (const Id id : choose_victims(std::move(by_listener[listener]), count, now))
+      evict(id, reason);
   }
 }
 
@@ -141,7 +193,8 @@ void ConnectionGuard::check_pending(TimePoint now) {
     const std::uint64_t bytes = has_logged_in ? 0 : host_.arrived_bytes(id);
     if (now >= pending.deadline) {
       evict(id, has_logged_in ? "the peer stayed connected after its session ended"
-                              : "the peer did not log in within timeouts.login");
+                : pending.stage == Stage::kLogin ? "the peer did not log in within timeouts.login"
+                                                 : "the TLS handshake did not finish within 30 s");
     } else if (bytes > kMaxPendingBytes) {
       evict(id, kTooMuchBeforeLogin);
     } else {

@@ -25,6 +25,8 @@ class ConnectionGuard {
   static constexpr std::uint64_t kMaxPendingMessages = 64;
   static constexpr std::uint64_t kMaxPendingBytes = 64 << 10;
   static constexpr std::uint64_t kMaxTotalPendingBytes = 1 << 20;
+  /// The time for which a TLS handshake may wait for its turn, and the time that it may then take.
+  static constexpr Duration kHandshakeTimeout = std::chrono::seconds(30);
   static constexpr Duration kCheckInterval = std::chrono::milliseconds(10);
 
   struct Limits {
@@ -55,11 +57,16 @@ class ConnectionGuard {
 
   void set_max_connections(std::size_t connections) { limits_.max_connections = connections; }
 
-  /// Registers a new connection. All other methods ignore ids that are not registered.
-  void add(Id id, std::string address, TimePoint now);
+  /// Registers a new connection. A flood on one `listener` does not displace the connections of
+  /// others. All other methods ignore ids that are not registered.
+  void add(Id id, const std::string& address, TimePoint now, std::uint32_t listener = 0);
+  /// These report the steps of a TLS handshake. The login timeout starts after the last.
+  void await_handshake(Id id, TimePoint now) { enter(id, Stage::kAwaitingHandshake, now); }
+  void begin_handshake(Id id, TimePoint now) { enter(id, Stage::kHandshake, now); }
+  void end_handshake(Id id, TimePoint now) { enter(id, Stage::kLogin, now); }
   void remove(Id id);
   /// Replaces the address of a proxy with that of its client.
-  void set_address(Id id, std::string address);
+  void set_address(Id id, const std::string& address);
   /// Records that a message with `bytes` of content was read. May evict the connection.
   void on_message(Id id, std::uint64_t bytes);
   /// Lifts the limits that apply before login. Returns true for the connection's first login.
@@ -77,8 +84,10 @@ class ConnectionGuard {
   bool needs_timer() const { return !pending_.empty() || memory_is_tight_; }
 
  private:
+  enum class Stage { kAwaitingHandshake, kHandshake, kLogin };
   struct Connection {
-    std::string address;
+    std::string network;  // see host_network()
+    std::uint32_t listener = 0;
     bool has_logged_in = false;  // stays true after log_out()
     bool extended = false;
     std::uint64_t messages = 0;
@@ -88,6 +97,7 @@ class ConnectionGuard {
   struct Pending {
     TimePoint since;
     TimePoint deadline;
+    Stage stage = Stage::kLogin;
   };
   /// Decides when to measure the input of connections. That needs system calls for each of them, so
   /// it happens only after `interval`, or once the process has grown by `growth_bytes`.
@@ -107,6 +117,7 @@ class ConnectionGuard {
     auto operator<=>(const Usage&) const = default;
   };
 
+  void enter(Id id, Stage stage, TimePoint now);
   void limit_connections(TimePoint now);
   void check_pending(TimePoint now);
   void check_input(std::uint64_t resident, std::uint64_t growth);

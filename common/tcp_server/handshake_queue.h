@@ -19,6 +19,9 @@ namespace segue::tcp {
 /// Runs a limited number of TLS handshakes at a time, which bounds their memory. The cryptography
 /// runs on a thread of its own, so that it does not delay established connections. Used only on the
 /// server's thread.
+///
+/// A small device may need many seconds for its part. A handshake therefore loses its place only to
+/// an address that has far fewer, or if its client has not even finished its first message.
 class HandshakeQueue {
  public:
   /// Receives nullopt after a success. Otherwise receives the reason, which is empty if the client
@@ -32,10 +35,12 @@ class HandshakeQueue {
     max_running_ = std::max<std::size_t>(1, bytes / SocketIo::kHandshakeMemory);
   }
 
-  /// `done` is a callback of `socket`. The caller limits the number of sockets and their time.
-  void add(ClientSocket& socket, ClientCertificate wanted, Done done) {
-    socket.await_input([this, &socket, wanted, report = std::move(done)] {
-      waiting_.push_front({&socket, socket.address().text(), wanted, report});
+  /// Calls `started` when the handshake gets its turn. That and `done` are callbacks of `socket`.
+  /// The caller limits the number of sockets and their time.
+  void add(ClientSocket& socket, ClientCertificate wanted, std::function<void()> started,
+           Done done) {
+    socket.await_input([this, &socket, wanted, begin = std::move(started), end = std::move(done)] {
+      waiting_.push_front({&socket, host_network(socket.address().text()), wanted, begin, end});
       if (steps_ < kMaxQueuedSteps && running_.size() < max_running_) admit();
     });
   }
@@ -44,7 +49,7 @@ class HandshakeQueue {
   using Clock = std::chrono::steady_clock;
   using Next = SocketIo::Next;
 
-  // While others wait, a client has this long to finish a handshake that the server has answered.
+  // No handshake loses its place before its client has had this long.
   static constexpr std::chrono::seconds kGracePeriod{2};
   static constexpr std::chrono::milliseconds kCheckInterval{50};
   // A handshake starts only when the thread can soon serve it, so that those under way finish
@@ -53,8 +58,9 @@ class HandshakeQueue {
 
   struct Handshake {
     ClientSocket* socket;
-    std::string address;
+    std::string address;  // see host_network()
     ClientCertificate wanted;
+    std::function<void()> started;
     Done done;
     Clock::time_point overdue_at = Clock::time_point::max();
   };
@@ -66,13 +72,13 @@ class HandshakeQueue {
       const auto handshake = next++;
       if (!handshake->socket->lent_ && !handshake->socket->is_open()) remove(handshake);
     }
-    while (!waiting_.empty() && steps_ < kMaxQueuedSteps && make_room()) {
+    while (!waiting_.empty() && steps_ < kMaxQueuedSteps) {
       // Prefer the address with the fewest handshakes, and then the newest connection. A new client
       // then does not wait behind a flood.
-      const auto first = std::ranges::min_element(waiting_, {}, [this](const Handshake& handshake) {
-        const auto found = running_by_address_.find(handshake.address);
-        return found == running_by_address_.end() ? 0 : found->second;
-      });
+      const auto first = std::ranges::min_element(
+          waiting_, {}, [this](const Handshake& handshake) { return running_beside(handshake); });
+      if (running_.size() >= max_running_ && !make_room_for(*first)) break;
+      first->started();
       running_.splice(running_.end(), waiting_, first);
       ++running_by_address_[first->address];
       first->socket->io_->start_tls(certificate_->get(), first->wanted);
@@ -86,14 +92,23 @@ class HandshakeQueue {
     });
   }
 
-  bool make_room() {
-    if (running_.size() < max_running_) return true;
-    const auto stalled =
-        std::ranges::find_if(running_, [now = Clock::now()](const Handshake& handshake) {
-          return !handshake.socket->lent_ && handshake.overdue_at <= now;
-        });
-    if (stalled == running_.end()) return false;
-    finish(stalled, "the client stalled while other handshakes were waiting");
+  /// Returns the number of running handshakes with the same address.
+  int running_beside(const Handshake& handshake) const {
+    const auto found = running_by_address_.find(handshake.address);
+    return found == running_by_address_.end() ? 0 : found->second;
+  }
+
+  bool make_room_for(const Handshake& waiting) {
+    const int own = running_beside(waiting);
+    const auto is_replaceable = [&, now = Clock::now()](const Handshake& handshake) {
+      if (handshake.socket->lent_ || now < handshake.overdue_at) return false;
+      // The factor keeps addresses with about equal shares from displacing each other.
+      return !handshake.socket->io_->has_answered() || running_beside(handshake) > 2 * own + 1;
+    };
+    // The newest has the least progress to lose.
+    const auto stalled = std::find_if(running_.rbegin(), running_.rend(), is_replaceable);
+    if (stalled == running_.rend()) return false;
+    finish(std::prev(stalled.base()), "the client stalled while other handshakes were waiting");
     return true;
   }
 

@@ -101,10 +101,10 @@ Result<std::string> ServerLoop::accept_on(const std::string& address,
 
 void ServerLoop::open(ClientSocket& socket, Transport transport, ClientCertificate wanted,
                       const std::function<void(const Status&)>& proxied,
-                      const HandshakeQueue::Done& done) {
+                      const HandshakeQueue::Done& done, const std::function<void()>& started) {
   const auto secure = [=, this, &socket] {
     if (transport == Transport::kPlain) return done(std::nullopt);
-    handshakes.add(socket, wanted, done);
+    handshakes.add(socket, wanted, started, done);
   };
   if (!proxies.contains(socket.address())) return secure();
   socket.read_proxy_header([=](const Status& header) {
@@ -127,6 +127,7 @@ Result<std::string> Server::listen(const std::string& address, std::string_view 
                                    ClientCertificate wanted,
                                    std::shared_ptr<const WebSocketOptions> websocket) {
   ServerLoop& running = loop();
+  const std::uint32_t listener = ++listeners_;
   const auto serve = [=, &running, &sockets](Accepted client) {
     using Event = SocketEvent::Type;
     const std::uint64_t id = ++running.last_socket;
@@ -136,7 +137,13 @@ Result<std::string> Server::listen(const std::string& address, std::string_view 
         if (const auto opening = weak.lock()) opening->close();
       });
     };
-    sockets.add(id, protocol, socket->address().text(), cancel, websocket);
+    sockets.add({.type = Event::kOpened,
+                 .id = id,
+                 .text = socket->address().text(),
+                 .protocol = protocol,
+                 .listener = listener,
+                 .is_tls = transport == Transport::kTls},
+                cancel, websocket);
     running.open(
         *socket, transport, wanted,
         [&sockets, id, socket](const Status& header) {
@@ -156,6 +163,9 @@ Result<std::string> Server::listen(const std::string& address, std::string_view 
                             client_verifier_of(*tls, running.certificate)});
           }
           sockets.hand_over(id, socket->release());
+        },
+        [&sockets, id] {
+          sockets.report({Event::kHandshaking, id});
         });
   };
   return running.accept_on(address, serve, &sockets);

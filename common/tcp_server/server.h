@@ -44,6 +44,7 @@ class Server {
 
  private:
   std::unique_ptr<ServerLoop> loop_;
+  std::uint32_t listeners_ = 0;
 };
 
 }  // namespace segue::tcp

@@ -37,10 +37,13 @@ struct ServerLoop {
                                 std::function<void(ClientSocket::Accepted)> serve,
                                 const SocketSet* sockets = nullptr);
   /// Takes a new connection through the PROXY header and the TLS handshake. If the peer is a
-  /// trusted proxy, passes the outcome of reading its header to `proxied`. Calls `done` last,
-  /// possibly inline. Both are callbacks of `socket`.
-  void open(ClientSocket& socket, Transport transport, ClientCertificate wanted,
-            const std::function<void(const Status&)>& proxied, const HandshakeQueue::Done& done);
+  /// trusted proxy, passes the outcome of reading its header to `proxied`. Calls `started` when
+  /// the TLS handshake gets its turn, and `done` last, possibly inline. All are callbacks of
+  /// `socket`.
+  void open(
+      ClientSocket& socket, Transport transport, ClientCertificate wanted,
+      const std::function<void(const Status&)>& proxied, const HandshakeQueue::Done& done,
+      const std::function<void()>& started = [] {});
 
   boost::asio::io_context io{1};
   const std::shared_ptr<Gate> gate = std::make_shared<Gate>();

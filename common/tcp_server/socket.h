@@ -38,6 +38,8 @@ class Socket {
   virtual bool peer_has_closed() const { return false; }
   /// Returns how long ago the client's latest input reached this machine. Costs a system call.
   virtual Duration input_age() const { return {}; }
+  /// Returns the written bytes that have not reached the client's machine. Costs a system call.
+  virtual std::size_t undelivered_bytes() const { return 0; }
   /// Returns the addresses of the socket, which is a proxy's if there is one.
   virtual SocketEnds ends() const { return {}; }
 };
@@ -47,6 +49,7 @@ struct SocketEvent {
     kOpened,        // always first; `text` is the client's IP address
     kProxied,       // `text` is the client's IP address from a PROXY header; it replaces the first
     kBadProxy,      // `text` is the problem with a PROXY header; kClosed follows
+    kHandshaking,   // the TLS handshake has got its turn
     kSecured,       // `text` is the common name of the client's verified certificate, or empty
     kBadWebSocket,  // `text` is the problem with the upgrade or with a frame; the socket closes
     kData,          // data() has arrived
@@ -68,6 +71,9 @@ struct SocketEvent {
   std::string_view protocol = {};  // set in kOpened, as passed to Server::listen()
   /// Replaces `text` in a kData event, to save a copy. Valid only until the handler returns.
   std::string_view borrowed = {};
+  /// Set in kOpened: a number that identifies the listener, and whether it uses TLS.
+  std::uint32_t listener = 0;
+  bool is_tls = false;
 };
 
 }  // namespace segue::tcp

@@ -137,6 +137,10 @@ SocketIo::Next SocketIo::handshake(std::string& failure) {
   return next;
 }
 
+bool SocketIo::has_answered() const {
+  return BIO_number_written(SSL_get_rbio(tls_.get())) > 0;
+}
+
 void SocketIo::end_output() {
   if (tls_ != nullptr) {
     begin_tls_call(0);

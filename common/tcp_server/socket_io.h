@@ -56,6 +56,8 @@ class SocketIo {
   /// Continues the TLS handshake. Returns kNothing once it has succeeded. With kEnded, sets
   /// `failure` unless the client has simply disconnected.
   Next handshake(std::string& failure);
+  /// Returns true once the handshake has answered the client's first message.
+  bool has_answered() const;
   /// Tells the client that no output follows. Later input is only fit to be discarded.
   void end_output();
   /// Returns null for a connection without TLS.

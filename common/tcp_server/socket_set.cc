@@ -4,6 +4,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -86,6 +87,11 @@ class SocketSet::Connection final : public Socket {
     if (socket_ != nullptr)
       ::getsockopt(socket_->descriptor(), IPPROTO_TCP, TCP_INFO, &info, &size);
     return std::chrono::milliseconds(info.tcpi_last_data_recv);
+  }
+  std::size_t undelivered_bytes() const override {
+    int bytes = 0;  // stays 0 after a failure
+    if (socket_ != nullptr) ::ioctl(socket_->descriptor(), TIOCOUTQ, &bytes);
+    return static_cast<std::size_t>(bytes);
   }
 
   void start(std::shared_ptr<OpenSocket> socket) {
@@ -246,17 +252,15 @@ SocketSet::Connection* SocketSet::find(std::uint64_t id) {
   return found == connections_.end() ? nullptr : found->second.get();
 }
 
-void SocketSet::add(std::uint64_t id, std::string_view protocol, std::string address,
-                    std::function<void()> cancel,
+void SocketSet::add(SocketEvent opened, std::function<void()> cancel,
                     std::shared_ptr<const WebSocketOptions> websocket) {
   ++unannounced_;
-  mailbox_.post([=, this] {
+  mailbox_.post([=, this]() mutable {
     --unannounced_;
-    const auto connection = connections_[id] =
-        std::make_shared<Connection>(*this, id, cancel, websocket);
-    SocketEvent event{Type::kOpened, id, address, 0, {connection, connection->outermost()}};
-    event.protocol = protocol;
-    handler_(event);
+    const auto connection = connections_[opened.id] =
+        std::make_shared<Connection>(*this, opened.id, cancel, websocket);
+    opened.socket = {connection, connection->outermost()};
+    handler_(opened);
   });
 }
 

@@ -31,9 +31,10 @@ class SocketSet {
 
   // ---- called on the server's thread
 
-  /// Announces a connection. `cancel` closes it while the server still has it.
-  void add(std::uint64_t id, std::string_view protocol, std::string address,
-           std::function<void()> cancel, std::shared_ptr<const WebSocketOptions> websocket);
+  /// Announces a connection with its kOpened event. `cancel` closes it while the server still has
+  /// it.
+  void add(SocketEvent opened, std::function<void()> cancel,
+           std::shared_ptr<const WebSocketOptions> websocket);
   /// Returns true if the event loop must catch up before it is given further connections. A burst
   /// of them would otherwise keep it from all other work, including its heartbeats.
   bool is_behind() const { return unannounced_ >= 128; }

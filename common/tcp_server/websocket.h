@@ -31,6 +31,7 @@ class WebSocket final : public Socket {
   void abort() override { inner_.abort(); }
   bool peer_has_closed() const override { return inner_.peer_has_closed(); }
   Duration input_age() const override { return inner_.input_age(); }
+  std::size_t undelivered_bytes() const override { return inner_.undelivered_bytes(); }
   SocketEnds ends() const override;
 
  private:

@@ -308,6 +308,11 @@ std::uint64_t Listener::received_bytes(std::string_view peer) const {
   return found == connections_.end() ? 0 : found->second.socket.received_bytes();
 }
 
+std::uint64_t Listener::delivered_bytes(std::string_view peer) const {
+  const auto found = connections_.find(id_of_peer(peer));
+  return found == connections_.end() ? 0 : found->second.socket.delivered_bytes();
+}
+
 SocketEnds Listener::ends(std::string_view peer) const {
   const auto found = connections_.find(id_of_peer(peer));
   return found == connections_.end() ? SocketEnds() : found->second.socket.ends();

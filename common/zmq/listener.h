@@ -73,8 +73,9 @@ class Listener final : private ConnectionGuard::Host {
   void renew_login(std::string_view peer);
 
   /// Returns the bytes received from the peer, including unfinished messages. Makes system calls.
-  /// Returns 0 on a Unix socket.
+  /// These return 0 on a Unix socket. See BorrowedSocket.
   std::uint64_t received_bytes(std::string_view peer) const;
+  std::uint64_t delivered_bytes(std::string_view peer) const;
   SocketEnds ends(std::string_view peer) const;
   /// Returns the memory used by messages that are queued for the peer.
   std::uint64_t unsent_bytes(std::string_view peer) const;

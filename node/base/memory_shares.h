@@ -91,6 +91,8 @@ struct MemoryShares {
   /// Once a node has this many consumers, it refuses further consumers of a partition that already
   /// has one. A consumer takes 1280 bytes.
   std::uint64_t partition_consumers() const { return high_metadata_bytes() / 4 * 3 / 1280; }
+  /// The number of browses by key that may wait. Each takes about 512 bytes.
+  std::uint64_t waiting_browses() const { return limit / (8 << 10); }
   /// The number of consumers of deleted queues that are remembered for each router.
   std::uint64_t orphaned_consumers() const { return limit / (32 << 10); }
 };

@@ -20,6 +20,7 @@ enum class DiscardReason : std::uint8_t {
   kDeadLetterCycle,
   kUnsentDeadLetter,  // its queue was deleted before every target had stored it
   kReplaced,          // in a last-value queue
+  kQos0Limit,         // see mqtt.qos0_queue_bytes
   kDamaged,
 };
 
@@ -36,6 +37,7 @@ inline constexpr std::array kDiscardReasonNames = {"rejected",
                                                    "dead_letter_cycle",
                                                    "unsent_dead_letter",
                                                    "replaced",
+                                                   "qos0_limit",
                                                    "damaged"};
 static_assert(kDiscardReasonNames.size() == static_cast<std::size_t>(DiscardReason::kDamaged) + 1);
 

@@ -849,13 +849,16 @@ std::optional<LaneMessages::LoadPlan> LaneMessages::plan_gap_load(std::uint64_t 
   return LoadPlan{window_.gap_begin(), Sequence{window_.gap_end().value - 1}, false};
 }
 
-LaneMessages::LoadPlan LaneMessages::plan_requeued_load(const RangeSet& wanted, NumberRange first) {
-  // One load covers several requeued ranges if at most this many messages separate them.
-  constexpr std::uint64_t kSmallHole = 64;
+LaneMessages::LoadPlan LaneMessages::plan_requeued_load(const RangeSet& wanted,
+                                                        NumberRange first) const {
+  // One load covers several requeued ranges if the messages between them have at most these bytes.
+  constexpr std::uint64_t kMaxHoleBytes = 16 << 10;
+  constexpr std::uint64_t kRecordBytes = 256;  // a typical message without its body
+  const std::uint64_t max_hole = kMaxHoleBytes / (kRecordBytes + mean_ready_bytes());
   std::uint64_t through = first.last;
   const RangeSet::Map& ranges = wanted.ranges();
   for (auto next = ranges.upper_bound(first.first); next != ranges.end(); ++next) {
-    if (next->first > through + kSmallHole) break;
+    if (next->first - through - 1 > max_hole) break;
     through = next->second;
   }
   return {Sequence{first.first}, Sequence{through}, true};

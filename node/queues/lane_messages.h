@@ -109,6 +109,7 @@ class LaneMessages {
   std::size_t ranges_at_back() const { return sets_->back.messages().ranges().size(); }
   /// Returns the total body size of the ready messages. Is 0 until track_ready_bytes() is called.
   std::uint64_t ready_bytes() const { return ready_bytes_; }
+  std::uint64_t mean_ready_bytes() const { return ready_ == 0 ? 0 : ready_bytes_ / ready_; }
   /// Starts maintaining ready_bytes(), or stops if `disk` is null. `disk` supplies the sizes of
   /// stored messages and must outlive the queue.
   void track_ready_bytes(const storage::MessageStore* disk);
@@ -366,7 +367,7 @@ class LaneMessages {
   std::optional<NumberRange> first_present(NumberRange range,
                                            const storage::MessageStore& disk) const;
   void on_requeued(NumberRange range);
-  static LoadPlan plan_requeued_load(const RangeSet& wanted, NumberRange first);
+  LoadPlan plan_requeued_load(const RangeSet& wanted, NumberRange first) const;
   std::optional<LoadPlan> plan_gap_load(std::uint64_t window) const;
   /// Adds the loaded messages that are in `ready` to memory, and appends the missing ones to
   /// `lost`.

@@ -12,51 +12,91 @@ namespace {
 constexpr std::size_t kMaxMatchesPerPage = 256;  // each may need a disk read
 // The work of a scan is counted in roughly nanoseconds.
 constexpr std::uint64_t kKeyScanWork = 2'000'000;
-constexpr std::uint64_t kWorkPerKey = 30;
+constexpr std::uint64_t kWorkPerKey = 50;
+constexpr std::uint64_t kWorkPerSeek = 500;
 
 /// Returns the memory of a key: a node in each map, and the allocator's overhead.
 std::uint64_t memory_of_key(std::string_view key) {
   return 176 + key.size();
 }
 
-/// Matches keys against one binding key.
+/// Returns a string that sorts directly after all keys that start with `words`, which is empty or
+/// ends in a dot.
+std::string after_keys_below(std::string_view words) {
+  if (words.empty()) return std::string(LastValueIndex::kMaxKeyBytes + 1, '\xff');
+  std::string bound(words);
+  ++bound.back();
+  return bound;
+}
+
+/// Matches sorted keys against one binding key.
 class KeyPattern {
  public:
   /// `pattern` must outlive this object.
   explicit KeyPattern(std::string_view pattern) {
-    trie_.add(pattern, QueueId{1});
     for (std::size_t at = 0; at <= pattern.size();) {
-      const std::string_view word = pattern.substr(at, pattern.find('.', at) - at);
+      const std::string_view word = word_at(pattern, at);
       at += word.size() + 1;
-      if (word == "*" || word == "#") {
-        has_wildcard = true;
-      } else if (has_wildcard) {
-        later_words_.push_back(word);
+      if (word == "#") {
+        has_hash_ = true;
       } else {
-        prefix.append(word).push_back('.');
+        (has_hash_ ? later_words_ : first_words_).push_back(word);
       }
     }
+    if (!later_words_.empty()) trie_.add(pattern, QueueId{1});
   }
 
-  bool matches(std::string_view key) {
+  /// Returns true if `key` matches. Otherwise it may set `skip_to`, below which no later key does.
+  bool matches(std::string_view key, std::string& skip_to) {
     work += kWorkPerKey;
+    std::size_t at = 0;
+    for (const std::string_view wanted : first_words_) {
+      if (at > key.size()) return false;
+      const std::string_view word = word_at(key, at);
+      if (wanted != "*" && word != wanted) {
+        skip_to = next_with_word(key, at, wanted);
+        return false;
+      }
+      at += word.size() + 1;
+    }
+    if (has_hash_) return later_words_.empty() || matches_later_words(key);
+    if (at <= key.size()) skip_to = after_keys_below(key.substr(0, at));
+    return at > key.size();
+  }
+
+  std::uint64_t work = 0;
+
+ private:
+  static std::string_view word_at(std::string_view text, std::size_t at) {
+    return text.substr(at, text.find('.', at) - at);
+  }
+
+  /// Returns the lowest string after `key` that may have `word` at the offset `at`, or else has
+  /// other words before that offset.
+  static std::string next_with_word(std::string_view key, std::size_t at, std::string_view word) {
+    std::string next = std::string(key.substr(0, at)).append(word);
+    if (key < next) return next;
+    // Keys such as `a-1` sort between `a` and `a.b`.
+    next += '.';
+    return key < next ? next : after_keys_below(key.substr(0, at));
+  }
+
+  bool matches_later_words(std::string_view key) {
     // Most keys lack one of the words, which is ten times cheaper to find out than a full match.
     for (const std::string_view word : later_words_) {
       work += key.size();
-      if (key.find(word) == std::string_view::npos) return false;
+      if (word != "*" && key.find(word) == std::string_view::npos) return false;
     }
     targets_.clear();
     work += 4 * trie_.match(key, targets_);
     return !targets_.empty();
   }
 
-  std::string prefix;  // the words before the first wildcard, each followed by a dot
-  bool has_wildcard = false;
-  std::uint64_t work = 0;
-
- private:
-  TopicTrie trie_;
+  // The pattern's words before and after its first `#`, without any `#`.
+  std::vector<std::string_view> first_words_;
   std::vector<std::string_view> later_words_;
+  bool has_hash_ = false;
+  TopicTrie trie_;
   std::vector<RouteTarget> targets_;
 };
 
@@ -114,27 +154,33 @@ LastValueIndex::Matches LastValueIndex::match(std::string_view pattern, std::str
   KeyPattern matcher(pattern);
   Matches found;
   std::string_view through = after;
-  std::uint64_t page_bytes = 0;
-  const auto visit = [&](const Values::value_type& entry) {
-    const auto& [key, value] = entry;
-    through = key;
-    if (!matcher.matches(key) || is_erased(value.sequence)) return;
-    found.keys.push_back(key);
-    page_bytes += std::uint64_t{value.body_bytes} + value.header_bytes;
-  };
-  // `a.#` also matches `a`, which sorts before keys such as `a-1` that need no scan.
-  const std::string_view prefix = matcher.prefix;
-  const auto stem = values_.find(prefix.substr(0, prefix.size() - 1));
-  if (stem != values_.end() && stem->first > after) visit(*stem);
-  auto next = after < prefix ? values_.lower_bound(prefix) : values_.upper_bound(after);
-  for (; matcher.has_wildcard && next != values_.end() && next->first.starts_with(prefix); ++next) {
-    found.more = matcher.work >= kKeyScanWork || page_bytes >= max_bytes ||
-                 found.keys.size() == kMaxMatchesPerPage;
+  std::string skip_to;
+  for (auto next = values_.upper_bound(after); next != values_.end();) {
+    const auto& [key, value] = *next++;
+    skip_to.clear();
+    const bool is_match = matcher.matches(key, skip_to) && !is_erased(value.sequence);
+    const bool is_page_full = found.keys.size() == kMaxMatchesPerPage ||
+                              (!found.keys.empty() && found.bytes + value.bytes() > max_bytes);
+    found.more = matcher.work >= kKeyScanWork || (is_match && is_page_full);
     if (found.more) break;
-    visit(*next);
+    through = key;
+    if (is_match) {
+      found.keys.push_back(key);
+      found.bytes += value.bytes();
+    } else if (next != values_.end() && next->first < skip_to) {
+      matcher.work += kWorkPerSeek;
+      next = values_.lower_bound(skip_to);
+    }
   }
   found.through = through;
+  found.work = matcher.work;
   return found;
+}
+
+bool LastValueIndex::take_warning(TimePoint now) {
+  if (!is_full() || now < next_warning_at_) return false;
+  next_warning_at_ = now + std::chrono::minutes(1);
+  return true;
 }
 
 bool LastValueIndex::reserve(std::string_view key) {

@@ -28,6 +28,8 @@ class LastValueIndex {
     Sequence sequence;
     std::uint32_t body_bytes = 0;
     std::uint32_t header_bytes = 0;
+
+    std::uint64_t bytes() const { return std::uint64_t{body_bytes} + header_bytes; }
   };
 
   /// Counts the memory in `tenant` and in `node_bytes`. The references must outlive this object.
@@ -60,14 +62,23 @@ class LastValueIndex {
     std::vector<std::string> keys;  // ascending
     std::string through;            // the last key scanned
     bool more = false;
+    std::uint64_t bytes = 0;  // of the headers and bodies
+    std::uint64_t work = 0;   // in roughly nanoseconds
   };
-  /// Returns keys after `after` that match the binding key `pattern` of a topic exchange. Stops
-  /// after about `max_bytes` of messages, or a few milliseconds of work.
+  /// Returns keys after `after` that match the binding key `pattern` of a topic exchange. Stops at
+  /// `max_bytes` of messages, which only a lone message exceeds, or after a few milliseconds of
+  /// work. Skips the keys that differ in a word before the pattern's first `#`.
   Matches match(std::string_view pattern, std::string_view after, std::uint64_t max_bytes) const;
 
   /// Returns true if the virtual host may add no key. It gets half of the memory that the others
   /// leave.
-  bool is_full() const { return node_bytes_ + tenant_.key_bytes >= shares_.key_bytes(); }
+  static bool is_full(const QueueTotals& tenant, std::uint64_t node_bytes,
+                      const MemoryShares& shares) {
+    return node_bytes + tenant.key_bytes >= shares.key_bytes();
+  }
+  bool is_full() const { return is_full(tenant_, node_bytes_, shares_); }
+  /// Returns true if is_full(), but at most once per minute.
+  bool take_warning(TimePoint now);
   /// Reserves room for the key of a publish until put(). Returns false if it is new and is_full().
   bool reserve(std::string_view key);
   /// Cancels the reservations of failed publishes. Requires that all accepted messages are indexed.
@@ -90,6 +101,7 @@ class LastValueIndex {
   std::uint64_t& node_bytes_;
   const MemoryShares& shares_;
   std::uint64_t bytes_ = 0;
+  TimePoint next_warning_at_{};
   Values values_;
   std::map<std::uint64_t, Values::iterator> by_sequence_;
   /// Messages that have left, but may still be in the two maps. One purge can cover all keys.

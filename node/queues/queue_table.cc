@@ -76,6 +76,13 @@ void QueueTable::make_index(Queue& queue, const MemoryShares& shares) {
   note_index_work(queue);
 }
 
+std::uint32_t QueueTable::count_out_of_keys(const MemoryShares& shares) const {
+  return static_cast<std::uint32_t>(std::ranges::count_if(vhosts_, [&](const auto& vhost) {
+    const QueueTotals& totals = vhost.second;
+    return totals.key_bytes > 0 && LastValueIndex::is_full(totals, key_bytes_, shares);
+  }));
+}
+
 QueueTotals QueueTable::totals() const {
   QueueTotals sum = undefined_;
   sum.position_bytes += hidden_.position_bytes;

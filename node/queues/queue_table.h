@@ -97,6 +97,8 @@ class QueueTable {
 
   /// Gives a last-value queue an empty index, and schedules its rebuild.
   void make_index(Queue& queue, const MemoryShares& shares);
+  /// Returns the number of virtual hosts that have keys, and may add no more.
+  std::uint32_t count_out_of_keys(const MemoryShares& shares) const;
 
   /// Returns the number of queues, not counting hidden queues or internal sub-queues.
   std::size_t size() const { return queues_.size() - hidden_queues_; }

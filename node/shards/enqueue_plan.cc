@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/names/mqtt_names.h"
 #include "node/queues/messages/lane_split.h"
 #include "node/shards/overflow.h"
 
@@ -37,6 +38,31 @@ std::size_t EnqueuePlan::quota_room(const Queue& queue) const {
   return is_empty ? 1 : 0;
 }
 
+bool EnqueuePlan::drop_qos0(Queue& queue, const v1::QueueTarget& target, Positions& positions) {
+  if (!from_client_ || !is_mqtt_session_queue(queue.name)) return true;
+  // The headers of the waiting messages are taken to be like those of the new ones.
+  const std::uint64_t held = queue.ready_bytes() + queue.ready() * batch_->overhead_per_message();
+  if (held <= context_.qos0_queue_bytes) return true;
+  const std::size_t earlier = dropped_.size();
+  Positions kept;
+  const std::size_t count = positions.empty() ? batch_->count() : positions.size();
+  for (std::uint32_t i = 0; i < count; ++i) {
+    const std::uint32_t position = positions.empty() ? i : positions[i];
+    const bool is_qos0 = target.is_all_qos0() ||
+                         std::ranges::binary_search(target.qos0_messages(), position) ||
+                         keys_.of(position).is_mqtt_qos0();
+    (is_qos0 ? dropped_ : kept).push_back(position);
+  }
+  const auto dropped = std::span(dropped_).subspan(earlier);
+  if (dropped.empty()) return true;
+  context_.queues.tracer().on_refused(queue, *batch_, dropped, DiscardReason::kQos0Limit,
+                                      context_.clock.wall_ms);
+  context_.queues.activity().count_dropped(queue, DiscardReason::kQos0Limit, dropped.size(),
+                                           context_.clock.now);
+  positions = std::move(kept);
+  return !positions.empty();
+}
+
 void EnqueuePlan::offer(Queue& queue, Positions positions) {
   const std::size_t offered = positions.empty() ? batch_->count() : positions.size();
   if (const std::size_t room = quota_room(queue); room < offered) {
@@ -56,9 +82,9 @@ void EnqueuePlan::offer(Queue& queue, Positions positions) {
   if (any && batch_->any_delayed()) any = divert_delayed(queue, positions);
   if (any && queue.may_refuse()) any = enforce_limits(queue, positions, filter);
   if (filter.duplicates() > 0) {
-    const std::size_t earlier = duplicates_.size();
-    filter.add_duplicates(duplicates_);
-    context_.queues.tracer().on_refused(queue, *batch_, std::span(duplicates_).subspan(earlier),
+    const std::size_t earlier = dropped_.size();
+    filter.add_duplicates(dropped_);
+    context_.queues.tracer().on_refused(queue, *batch_, std::span(dropped_).subspan(earlier),
                                         DiscardReason::kDuplicate, context_.clock.wall_ms);
     if (queue.logged()) {
       logged_duplicates_ = true;
@@ -76,6 +102,11 @@ bool EnqueuePlan::enforce_limits(Queue& queue, Positions& positions, DedupeFilte
   if (refused.empty()) return any;
   filter.add_repeats(refused);
   refuse(queue, refused);
+  if (queue.last_values && queue.last_values->take_warning(context_.clock.now)) {
+    context_.log.warn("keys_full", {{"vhost", queue.messages.totals().vhost},
+                                    {"queue", queue.name},
+                                    {"reason", refusals_.back().error().text()}});
+  }
   // A refused dead letter is not dead-lettered again. Its source queue resends it until it fits.
   if (!from_client_) return any;
   if (queue.settings.limits.dead_letters_rejected && queue.settings.dead_letters) {
@@ -199,7 +230,7 @@ EnqueuePlan::Positions EnqueuePlan::accepted_positions() const {
   };
   for (const EnqueueTarget& target : logged_) take(target.positions);
   for (const TransientTarget& target : transient_) take(target.positions);
-  for (const std::uint32_t position : duplicates_) done[position] = true;
+  for (const std::uint32_t position : dropped_) done[position] = true;
   Positions positions;
   for (std::uint32_t position = 0; position < done.size(); ++position) {
     if (done[position]) positions.push_back(position);

@@ -36,6 +36,9 @@ class EnqueuePlan {
   /// Adds messages for the queue `queue` to the plan. Drops duplicates, sets delayed messages
   /// aside, and refuses messages that exceed a reject-publish limit or quota_room().
   void offer(Queue& queue, Positions positions);
+  /// Drops the messages with QoS 0 if `queue` is that of an MQTT session, and is above
+  /// mqtt.qos0_queue_bytes. Removes them from `positions`, and returns false if none remain.
+  bool drop_qos0(Queue& queue, const v1::QueueTarget& target, Positions& positions);
   /// Returns how many of the batch's messages max_bytes allows `queue` to accept. Routers enforce
   /// that limit too late for files, because one small batch can fill thousands of lanes.
   std::size_t quota_room(const Queue& queue) const;
@@ -49,12 +52,13 @@ class EnqueuePlan {
 
   bool has_logged() const { return !logged_.empty(); }
   bool has_transient() const { return !transient_.empty(); }
-  bool has_duplicates() const { return !duplicates_.empty(); }
+  /// Returns true if a queue has dropped a message as a duplicate, or in drop_qos0().
+  bool has_dropped() const { return !dropped_.empty(); }
   /// Returns true if a logged queue dropped a message as a duplicate.
   bool has_logged_duplicates() const { return logged_duplicates_; }
   std::vector<v1::QueueRefusal>& refusals() { return refusals_; }
-  /// Returns the batch indexes of the messages that at least one queue accepted. Messages dropped
-  /// as duplicates count as accepted. The list is empty if no message was accepted. Call before
+  /// Returns the batch indexes of the messages that at least one queue accepted. Dropped
+  /// messages count as accepted. The list is empty if no message was accepted. Call before
   /// propose().
   Positions accepted_positions() const;
 
@@ -91,7 +95,7 @@ class EnqueuePlan {
   std::vector<EnqueueTarget> logged_;
   std::vector<TransientTarget> transient_;
   std::unique_ptr<DedupeIds> ids_;  // the batch's deduplication ids, parsed on first use
-  Positions duplicates_;            // batch positions dropped as duplicates, in no order
+  Positions dropped_;               // in no order; see has_dropped()
   std::vector<v1::QueueRefusal> refusals_;
   bool logged_duplicates_ = false;
   bool sync_ = false;

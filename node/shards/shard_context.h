@@ -37,6 +37,8 @@ struct ShardContext {
   std::uint64_t first_dead_number = 1;
   /// How long a few acks that nobody awaits may wait to share a write with other commands.
   Duration ack_delay{};
+  /// The setting mqtt.qos0_queue_bytes.
+  std::uint64_t qos0_queue_bytes = UINT64_MAX;
 };
 
 }  // namespace segue::node

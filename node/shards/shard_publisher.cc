@@ -84,7 +84,7 @@ void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, Share
   }
   // The confirm waits for a log commit if a queue is durable. It also waits if a message is a
   // duplicate, because the original may not have committed yet.
-  const bool waits = work.plan.has_logged() || work.any_known || work.plan.has_duplicates();
+  const bool waits = work.plan.has_logged() || work.any_known || work.plan.has_dropped();
   if (work.any_known) repeat_refusals(publish, work);
   // These producers resend a message for as long as one of its queues is full.
   if (work.any_known && (!from_client || is_fenced(publish.producer_id()))) {
@@ -143,7 +143,7 @@ Status ShardPublisher::add_target(const v1::QueueTarget& target, Work& work) {
     work.plan.refuse_as_sealed(QueueId{target.queue_id()}, positions);
   } else if (work.overtakes || (work.multiplies && !admit_copies(*queue, *work.checked.batch))) {
     work.plan.refuse(*queue, positions);
-  } else {
+  } else if (work.plan.drop_qos0(*queue, target, positions)) {
     work.plan.offer(*queue, std::move(positions));
   }
   return {};
@@ -198,7 +198,7 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
   // then reveal the duplicate.
   const bool logged =
       work.plan.has_logged() || (work.plan.has_logged_duplicates() && !producer.empty());
-  if (!logged && !work.plan.has_transient() && !work.plan.has_duplicates()) return {};
+  if (!logged && !work.plan.has_transient() && !work.plan.has_dropped()) return {};
   std::vector<NumberRange> seqs;
   std::vector<PartialRefusal> refusals;
   if (!producer.empty() && work.plan.refusals().empty()) {

@@ -1698,7 +1698,8 @@ components:
         reason: {type: string}
         resource:
           enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, router_cut_off,
-                 shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside, resize_blocked, certificate]
+                 shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside, resize_blocked, certificate,
+                 keys_full]
     Overview:
       type: object
       properties:
@@ -2413,7 +2414,7 @@ components:
               name: {type: string}
               cause:
                 enum: [redelivery_loop, stalled_consumer, no_consumer, prefetch_limit, busy_groups, growing, draining,
-                       paused]
+                       paused, keys_full]
               text: {type: string, description: "One sentence. The wording may change."}
               messages_ready: {type: integer}
               messages_unacknowledged: {type: integer}
@@ -2422,7 +2423,7 @@ components:
       properties:
         cause:
           enum: [none, unavailable, paused, redelivery_loop, stalled_consumer, no_consumer, resize, rate_limit,
-                 prefetch_limit, busy_groups, growing, draining]
+                 prefetch_limit, busy_groups, growing, draining, keys_full]
         text: {type: string, description: "One sentence, and more during a resize. The wording may change."}
         busiest_keys:
           type: array

@@ -26,7 +26,9 @@ struct Route {
   struct Target {
     QueueId queue;
     ShardId shard;
-    bool delayed = false;  // see Destination
+    // See Destination.
+    bool delayed = false;
+    bool is_qos0 = false;
     bool operator==(const Target&) const = default;
   };
 

@@ -16,6 +16,7 @@ export const CAUSES = {
   busy_groups: 'Busy groups',
   growing: 'Consumers are behind',
   draining: 'Catching up',
+  keys_full: 'No room for keys',
 };
 
 export const ATTENTION_PAGE = '#/queues?attention=true';

@@ -25,8 +25,9 @@ const ALARMS = {
   under_replicated: 'Under-replicated',
   etcd: 'etcd problem',
   certificate: 'Certificate expiry',
+  keys_full: 'No room for keys',
 };
-const WARNINGS = ['certificate', 'clock_skew', 'resize_blocked', 'slow_node', 'under_replicated'];
+const WARNINGS = ['certificate', 'clock_skew', 'keys_full', 'resize_blocked', 'slow_node', 'under_replicated'];
 
 export const alarmBanner = ({node, resource, reason}) =>
   banner(WARNINGS.includes(resource) ? 'warn' : 'bad',

@@ -553,7 +553,8 @@ Status DeliveryPath::on_deliveries(Node& node, v1::NodeDeliveries& deliveries,
       return Status(Code::kFrameError,
                     "deliveries declare more body bytes than the frame contains");
     }
-    const SharedBytes slice = bodies.slice(offset, delivery.body_bytes());
+    const SharedBytes slice =
+        node.borrowed.receive(delivery, bodies.slice(offset, delivery.body_bytes()));
     offset += delivery.body_bytes();
     Subscription* const subscription = consumers_.find(ConsumerId(delivery.consumer()));
     // Skip a delivery whose consumer ended while it was in flight. The node requeues the messages.
@@ -706,12 +707,14 @@ void DeliveryPath::end_subscriptions(const RouteFilter& lost) {
 // ---- settles
 
 void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
+  session.note_consumed();
   keys_.on_settle(session.id(), settle);
   if (Consumer* consumer = settles_.on_settle(session, settle)) remove_if_done(*consumer);
 }
 
 void DeliveryPath::on_received(Session& session, const v1::Received& received,
                                std::optional<std::uint64_t> bytes) {
+  session.note_consumed();
   if (Consumer* consumer = consumers_.find(session.id(), received.consumer()))
     settles_.on_received(*consumer, received.tag(), bytes);
 }

@@ -16,6 +16,11 @@ namespace {
 // it runs at least every 20 ticks, and on the next tick after 160 kB of input.
 constexpr std::uint64_t kSessionsPerTick = 500;
 constexpr std::uint64_t kInputBytesPerSession = 16;
+constexpr std::chrono::seconds kMaxStall{30};
+// A node reports a congestion every second. After a longer gap, a stall starts from the beginning.
+constexpr std::chrono::seconds kMaxReportInterval{5};
+// Reading less than this is no progress, because it may be only heartbeats.
+constexpr std::uint64_t kMinProgressBytes = 1024;
 
 std::uint64_t left_after(std::uint64_t total, std::uint64_t used) {
   return total - std::min(total, used);
@@ -48,6 +53,41 @@ void MemoryGovernor::on_tick() {
   if (is_tight ||
       ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.active_count())
     review();
+}
+
+void MemoryGovernor::on_congestion(const std::string& vhost) {
+  std::erase_if(readers_, [this](const auto& reader) {
+    return time_.now > reader.second.checked_at + kMaxReportInterval;
+  });
+  std::vector<std::pair<Session*, std::uint64_t>> stalled;
+  std::uint64_t holders = 0;
+  std::uint64_t total_bytes = 0;
+  sessions_.for_each([&](Session& session) {
+    if (!session.open() || session.ended() || session.identity().vhost != vhost) return;
+    const std::optional<std::uint64_t> position = session.output().read_position();
+    if (!position) return;
+    const std::uint64_t bytes = own_bytes_of(session) + session.shared_bytes();
+    ++holders;
+    total_bytes += bytes;
+    if (has_stalled(session, *position)) stalled.emplace_back(&session, bytes);
+  });
+  for (const auto& [session, bytes] : stalled) {
+    // Closing a session with far less than the average would not end anyone's wait.
+    if (bytes < total_bytes / holders / 2) continue;
+    close(*session, bytes,
+          fmt::format("the client has read nothing for {} s, while other clients wait for the "
+                      "memory of its messages",
+                      kMaxStall.count()));
+  }
+}
+
+bool MemoryGovernor::has_stalled(const Session& session, std::uint64_t position) {
+  const Reader current{position, time_.now, time_.now};
+  Reader& reader = readers_.try_emplace(session.id(), current).first->second;
+  if (position >= reader.position + kMinProgressBytes) reader = current;
+  reader.checked_at = time_.now;
+  const TimePoint since = std::max(reader.since, session.consumed_at());
+  return time_.now - time_.recent_pause >= since + kMaxStall;
 }
 
 void MemoryGovernor::review() {
@@ -146,7 +186,8 @@ void MemoryGovernor::close(Session& session, std::uint64_t bytes, std::string re
   log_.warn("session_shed", {{"client", session.identity().client_name},
                              {"user", session.user()},
                              {"bytes", bytes},
-                             {"memory_limit", shares_.limit}});
+                             {"memory_limit", shares_.limit},
+                             {"reason", reason}});
   ++shed_sessions_;
   session.set_interrupted();
   session.close(Code::kResourceError, std::move(reason));

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <unordered_map>
 
 #include "common/process/logging.h"
 #include "router/base/memory_shares.h"
@@ -37,6 +38,9 @@ class MemoryGovernor {
   }
   /// Calls review(). With many active sessions and little input, does so only on some ticks.
   void on_tick();
+  /// Handles v1::ConsumerEvent.congested_vhost. Closes those sessions of the virtual host that hold
+  /// many deliveries, and have read nothing for 30 s since such a report.
+  void on_congestion(const std::string& vhost);
   /// Returns true if so little is left for sessions that the catalog must not grow.
   bool exhausted() const { return budget_ == shares_.min_session_bytes(); }
   /// Returns true if lightweight sessions may be opened beyond MemoryShares::sessions().
@@ -50,6 +54,16 @@ class MemoryGovernor {
   std::uint64_t shed_sessions() const { return shed_sessions_; }
 
  private:
+  /// The progress of a session that held deliveries during a congestion.
+  struct Reader {
+    std::uint64_t position;  // see SessionOutput::read_position()
+    TimePoint since;
+    TimePoint checked_at;
+  };
+
+  /// Records the session's SessionOutput::read_position(). Returns true if the client has neither
+  /// read nor consumed anything for too long.
+  bool has_stalled(const Session& session, std::uint64_t position);
   /// Adjusts the publish windows, notes which are full, and enforces the budget. Visits the
   /// sessions that are not idle.
   void review();
@@ -77,6 +91,7 @@ class MemoryGovernor {
   std::uint64_t input_bytes_ = 0;  // since the last review
   std::uint64_t ticks_ = 0;        // since the last review
   std::uint64_t shed_sessions_ = 0;
+  std::unordered_map<SessionId, Reader> readers_;
 };
 
 }  // namespace segue::router

@@ -4,6 +4,18 @@
 
 namespace segue::router {
 
+namespace {
+
+/// Returns true if only the node limits the reply, through v1::NodeDelivery.loan. Thousands of
+/// reconnecting MQTT clients would otherwise use up the memory for everyone's requests.
+bool is_left_to_the_node(const v1::Browse& browse, bool is_only_request) {
+  constexpr std::uint64_t kSmallPageBytes = 64 << 10;
+  const bool is_small = browse.max_bytes() > 0 && browse.max_bytes() <= kSmallPageBytes;
+  return browse.keys_case() != v1::Browse::KEYS_NOT_SET && (is_only_request || is_small);
+}
+
+}  // namespace
+
 RequestPool::Reservation RequestPool::reserve(SessionId session, const v1::Request& request) {
   constexpr std::uint64_t kBookkeepingBytes = 1 << 10;
   constexpr std::uint64_t kSmallBytes = 16 << 10;
@@ -14,9 +26,7 @@ RequestPool::Reservation RequestPool::reserve(SessionId session, const v1::Reque
   const std::uint64_t own = found == held_.end() ? 0 : found->second;
   if ((own > 0 || bytes > kSmallBytes) && own + total_ + bytes > limit_) return nullptr;
   // Browsing consumes nothing, so a client could ask for the same large reply any number of times.
-  // A lone browse by key is not charged, because thousands of reconnecting MQTT clients would
-  // otherwise use up the memory for everyone's requests.
-  if (request.has_browse() && (own > 0 || request.browse().keys_case() == v1::Browse::KEYS_NOT_SET))
+  if (request.has_browse() && !is_left_to_the_node(request.browse(), own == 0))
     bytes += std::clamp<std::uint64_t>(request.browse().max_bytes(), 1 << 20, 8 << 20);
   // These pages wait in memory for the nodes, or come from them.
   if (request.has_list_vhosts() || request.has_list_segments()) bytes += 256 << 10;

@@ -145,6 +145,12 @@ v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDesc
   const v1::Traffic& traffic = queue.traffic();
   if (!queue.available())
     return cause(v1::Diagnosis::CAUSE_UNAVAILABLE, "A node that stores the queue does not answer.");
+  if (queue.keys_full()) {
+    return cause(v1::Diagnosis::CAUSE_KEYS_FULL,
+                 fmt::format("The node has no memory for more {}, so new ones are refused. Remove "
+                             "some, or raise the node's memory_limit.",
+                             queue.name() == kMqttRetainedQueue ? "retained topics" : "keys"));
+  }
   if (is_internal_queue(queue.name()))
     return cause(v1::Diagnosis::CAUSE_NONE, "The queue stores MQTT data, and needs no consumer.");
   if (queue.paused()) {
@@ -196,6 +202,7 @@ std::optional<int> attention_rank(const v1::QueueDescription& queue, v1::Diagnos
     return needed ? std::optional(rank) : std::nullopt;
   };
   switch (cause) {
+    case v1::Diagnosis::CAUSE_KEYS_FULL:
     case v1::Diagnosis::CAUSE_REDELIVERY_LOOP:
       return 0;
     case v1::Diagnosis::CAUSE_STALLED_CONSUMER:

@@ -75,6 +75,10 @@ void NodeOutbox::consumers_resumed(const std::vector<ShardId>& pending) {
   for (const ShardId shard : pending) commands.add_pending_shards(shard.value);
 }
 
+void NodeOutbox::return_loan(std::uint64_t loan) {
+  frame_for(Kind::kConsumers, sizeof loan, {}).frame.mutable_consumers()->add_returned_loans(loan);
+}
+
 void NodeOutbox::settle(v1::PeerSettle settle, std::uint64_t max_waiting) {
   for (const v1::SettledTags& settled : settle.settled()) {
     waiting_deliveries_ += settled.tags().last() - settled.tags().first() + 1;

@@ -89,7 +89,8 @@ Status NodeRequests::on_replies(Node& node, v1::QueueReplies& replies, const Sha
     if (size > bodies.size() - offset) {
       return Status(Code::kFrameError, "replies declare more body bytes than the frame contains");
     }
-    if (!routes_.take_reply(node, reply)) on_reply(node, reply, bodies.slice(offset, size));
+    SharedBytes own = node.borrowed.receive(reply.delivery(), bodies.slice(offset, size));
+    if (!routes_.take_reply(node, reply)) on_reply(node, reply, std::move(own));
     offset += size;
   }
   return Status::ok();

@@ -14,10 +14,12 @@ struct PartBuilder {
   std::unordered_map<QueueId, std::size_t> target_of;
 };
 
-void add_target(PartBuilder& building, QueueId queue, std::uint32_t position) {
-  const auto [found, added] = building.target_of.try_emplace(queue, building.part.targets.size());
-  if (added) building.part.targets.emplace_back().set_queue_id(queue.value);
-  building.part.targets[found->second].add_messages(position);
+void add_target(PartBuilder& building, const Route::Target& target, std::uint32_t position) {
+  std::vector<v1::QueueTarget>& targets = building.part.targets;
+  const auto [found, added] = building.target_of.try_emplace(target.queue, targets.size());
+  if (added) targets.emplace_back().set_queue_id(target.queue.value);
+  targets[found->second].add_messages(position);
+  if (target.is_qos0) targets[found->second].add_qos0_messages(position);
 }
 
 void add_message(std::map<ShardId, PartBuilder>& parts, const Route& route, std::uint32_t message) {
@@ -29,8 +31,7 @@ void add_message(std::map<ShardId, PartBuilder>& parts, const Route& route, std:
       building->part.required_index = std::max(building->part.required_index, route.required_index);
       building->part.positions.push_back(message);
     }
-    add_target(*building, target.queue,
-               static_cast<std::uint32_t>(building->part.positions.size() - 1));
+    add_target(*building, target, static_cast<std::uint32_t>(building->part.positions.size() - 1));
   }
 }
 
@@ -44,7 +45,9 @@ std::vector<ShardPart> split_uniform(const Route& route) {
       part.shard = target.shard;
       part.required_index = route.required_index;
     }
-    parts.back().targets.emplace_back().set_queue_id(target.queue.value);
+    v1::QueueTarget& added = parts.back().targets.emplace_back();
+    added.set_queue_id(target.queue.value);
+    added.set_is_all_qos0(target.is_qos0);
   }
   return parts;
 }
@@ -62,6 +65,8 @@ std::vector<ShardPart> split_by_shard(const std::vector<const Route*>& routes, s
   for (auto& [shard, entry] : building) {
     const std::size_t count = entry.part.positions.size();
     for (v1::QueueTarget& target : entry.part.targets) {
+      target.set_is_all_qos0(target.qos0_messages_size() == target.messages_size());
+      if (target.is_all_qos0()) target.clear_qos0_messages();
       if (static_cast<std::size_t>(target.messages_size()) == count) target.clear_messages();
     }
     if (count == batch_count) entry.part.positions.clear();

@@ -64,6 +64,9 @@ struct PendingPublish {
   QueueId partition_of;
   /// See ReceivedBatch::in_progress.
   std::shared_ptr<const void> in_progress;
+  /// See VhostUsage::reserve() and HeaderWindow::reserve(). Either may be null.
+  std::shared_ptr<const void> quota;
+  std::shared_ptr<const void> header_window;
 
   TimePoint received_at{};
   /// The time when the publish first found its shard down or blocked.

@@ -128,7 +128,7 @@ std::uint64_t message_cost(const MessageBatch& batch, std::uint32_t message) {
 }  // namespace
 
 PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes,
-                         Duration shard_timeout, CatalogView& catalog, const VhostUsage& usage,
+                         Duration shard_timeout, CatalogView& catalog, VhostUsage& usage,
                          ShardRoutes& routes, SessionTable& sessions, const LoopTime& time,
                          AuditLog& audit, Logger& log)
     : limits_(limits),
@@ -240,7 +240,8 @@ void PublishPath::release_held() {
 
 void PublishPath::route_batch(Session& session, Received received, bool released) {
   Incoming incoming{session, std::move(received), released};
-  if (!scheduler_.may_start() || advance(incoming) == Step::kRetryLater) defer(std::move(incoming));
+  if (!scheduler_.may_start(session) || advance(incoming) == Step::kRetryLater)
+    defer(std::move(incoming));
 }
 
 void PublishPath::defer(Incoming incoming) {
@@ -297,13 +298,42 @@ PublishPath::Phase PublishPath::find_routes(Incoming& incoming) {
   }
   if (!rewrite_batch(incoming)) return Phase::kDone;
   scheduler_.budget().spend(incoming.batch->count());
-  incoming.uniform = incoming.route_bytes <= max_fan_out_bytes_ && is_uniform(incoming);
+  if (incoming.route_bytes <= max_fan_out_bytes_) {
+    if (usage_.is_limited(session.identity().vhost)) apply_quota(incoming);
+    incoming.is_paced = multiplies_headers(incoming);
+    incoming.uniform = is_uniform(incoming);
+  }
   if (fan_out_fits(incoming)) {
     report_routes(incoming);
     return Phase::kSubmitting;
   }
   reject_as_too_large(incoming);
   return Phase::kDone;
+}
+
+void PublishPath::apply_quota(Incoming& incoming) {
+  const std::string& vhost = incoming.session.identity().vhost;
+  const MessageBatch& batch = *incoming.batch;
+  std::uint64_t accepted = 0;
+  for (std::uint32_t i = 0; i < batch.count(); ++i) {
+    if (!incoming.received.includes(i)) continue;
+    const std::size_t copies = incoming.header_of(i).target_count();
+    const std::uint64_t bytes = copies * (batch.body_size(i) + batch.overhead_per_message());
+    if (Status fits = copies > 1 ? usage_.check_copies(vhost, bytes, accepted) : Status(); !fits) {
+      incoming.over_quota.emplace(i, std::move(fits));
+    } else {
+      accepted += bytes;
+    }
+  }
+  scheduler_.budget().spend(kShardPartWork * incoming.over_quota.size());
+  incoming.quota = usage_.reserve(vhost, accepted);
+}
+
+bool PublishPath::multiplies_headers(const Incoming& incoming) {
+  const MessageBatch& batch = *incoming.batch;
+  return batch.serialized().size() > batch.count() * MessageBatch::kSmallHeaderBytes &&
+         std::ranges::any_of(incoming.headers,
+                             [](const Header& header) { return header.target_count() > 1; });
 }
 
 void PublishPath::reject_as_too_large(Incoming& incoming) {
@@ -323,7 +353,7 @@ void PublishPath::reject_as_too_large(Incoming& incoming) {
 
 PublishPath::Phase PublishPath::submit_chunks(Incoming& incoming) {
   const std::uint32_t count = incoming.batch->count();
-  while (incoming.next_message < count) {
+  while (submit_paced(incoming) == Step::kDone && incoming.next_message < count) {
     if (incoming.uniform) {
       publish_uniform(incoming);
     } else {
@@ -332,7 +362,8 @@ PublishPath::Phase PublishPath::submit_chunks(Incoming& incoming) {
     if (scheduler_.budget().exhausted()) break;
   }
   if (incoming.session.ledger()->has_results()) schedule_flush(incoming.session.ledger());
-  return incoming.next_message == count ? Phase::kDone : Phase::kSubmitting;
+  const bool is_done = incoming.next_message == count && incoming.paced_parts.empty();
+  return is_done ? Phase::kDone : Phase::kSubmitting;
 }
 
 Step PublishPath::read_headers(Incoming& incoming) {
@@ -562,7 +593,11 @@ void PublishPath::report_routes(const Incoming& incoming) {
 }
 
 bool PublishPath::is_uniform(const Incoming& incoming) const {
-  if (!incoming.received.selected.empty()) return false;
+  if (!incoming.received.selected.empty() || !incoming.over_quota.empty()) return false;
+  // Only a mixed batch is divided by the size of its headers.
+  if (incoming.is_paced && incoming.batch->count() > 1 &&
+      incoming.batch->serialized().size() > kChunkWork)
+    return false;
   const Route& first = *incoming.headers[0].route;
   if (!first.status.is_ok() || first.targets.empty()) return false;
   if (!incoming.same_targets || incoming.delayed_batch != nullptr) return false;
@@ -658,7 +693,9 @@ std::uint64_t PublishPath::split_work(const Incoming& incoming, std::uint32_t me
     const bool parsed_again = header.mandatory || header.bad_property;
     return RoutingBudget::header_work(parsed_again ? incoming.batch->header(message).size() : 0);
   }
-  return kListedTargetWork * header.target_count() +
+  const std::uint64_t header_bytes =
+      incoming.is_paced ? incoming.batch->serialized().size() / incoming.batch->count() : 0;
+  return kListedTargetWork * header.target_count() + header_bytes +
          header.shard_count() * message_cost(*incoming.batch, message) / kCopiedBytesPerWork;
 }
 
@@ -719,6 +756,11 @@ bool PublishPath::complete_locally(Incoming& incoming, std::uint32_t message) {
     reject(make_error(Code::kPreconditionFailed, "reply_to",
                       "the message requests a direct reply, but the session has no reply consumer; "
                       "consume from amq.reply-to first, and again after each reconnect"));
+  } else if (const auto full = incoming.over_quota.find(message);
+             full != incoming.over_quota.end()) {
+    if (full->second.code() == Code::kResourceError)
+      ledger.report_throttle(v1::THROTTLE_VHOST_QUOTA, time_.now);
+    reject(make_error(full->second, header.exchange));
   } else if (header.route->targets.empty()) {
     if (header.mandatory) send_return(incoming, message);
     ledger.confirm_unroutable(seq, cost);
@@ -746,54 +788,77 @@ void PublishPath::send_return(Incoming& incoming, std::uint32_t message) {
 
 void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
                          const std::shared_ptr<SplitBatch>& split, bool delayed_copy) {
-  const std::shared_ptr<PublishLedger>& ledger = incoming.session.ledger();
   scheduler_.budget().spend(kShardPartWork * parts.size());
-  for (ShardPart& part : parts) {
-    auto publish = std::make_unique<PendingPublish>();
-    PartBatch batch = batch_of(part, delayed_copy ? incoming.delayed_batch : incoming.batch);
-    v1::ShardPublish& wire = publish->wire;
-    wire.set_shard(part.shard.value);
-    wire.set_producer_id(ledger->options().producer_id);
-    if (delayed_copy && !wire.producer_id().empty())
-      *wire.mutable_producer_id() += kDelayedCopySuffix;
-    wire.set_producer_epoch(ledger->options().producer_epoch);
-    wire.set_settled_below(incoming.received.settled_below);
-    wire.set_skips_sync(incoming.received.skips_sync);
-    wire.set_body_bytes(batch.bodies.size());
-    wire.set_batch(std::move(batch.batch));
-    for (v1::QueueTarget& target : part.targets) *wire.add_targets() = std::move(target);
-    publish->count = part.positions.empty() ? incoming.batch->count()
-                                            : static_cast<std::uint32_t>(part.positions.size());
-    wire.set_first_seq(incoming.received.first_seq +
-                       (part.positions.empty() ? 0 : part.positions.front()));
-    const bool has_holes = !part.positions.empty() &&
-                           part.positions.back() - part.positions.front() + 1 != publish->count;
-    for (std::size_t i = 0; has_holes && i < part.positions.size(); ++i) {
-      wire.add_seqs(incoming.received.first_seq + part.positions[i]);
+  for (ShardPart& messages : parts) {
+    Part part{std::move(messages), split, delayed_copy};
+    if (incoming.is_paced) {
+      incoming.paced_parts.push_back(std::move(part));
+    } else {
+      submit(incoming, std::move(part));
     }
-    publish->bodies = std::move(batch.bodies);
-    publish->required_index = part.required_index;
-    publish->ledger = ledger;
-    publish->received_at = time_.now;
-    publish->cost = publish->bodies.size() + kMessageCost * publish->count;
-    publish->held_bytes = wire.batch().size() + part.positions.size() * sizeof(part.positions[0]);
-    publish->overhead_bytes = kPendingPublishBytes + publish->held_bytes;
-    if (split != nullptr && !part.positions.empty()) publish->overhead_bytes += publish->cost;
-    for (const v1::QueueTarget& target : wire.targets()) {
-      const std::uint32_t messages = target.messages().empty()
-                                         ? publish->count
-                                         : static_cast<std::uint32_t>(target.messages_size());
-      stats_.count_queue(incoming.session, QueueId(target.queue_id()), messages);
-      publish->pairs += messages;
-      publish->overhead_bytes +=
-          sizeof target + kListedTargetBytes * static_cast<std::size_t>(target.messages_size());
-    }
-    publish->split = split;
-    publish->in_progress = incoming.received.in_progress;
-    publish->positions = std::move(part.positions);
-    ledger->hold(publish->held_bytes, publish->overhead_bytes);
-    partitions_.submit(std::move(publish));
   }
+}
+
+Step PublishPath::submit_paced(Incoming& incoming) {
+  for (std::list<Part>& parts = incoming.paced_parts; !parts.empty(); parts.pop_front()) {
+    if (!header_window_.has_room(incoming.session.identity().vhost)) return Step::kRetryLater;
+    submit(incoming, std::move(parts.front()));
+  }
+  return Step::kDone;
+}
+
+void PublishPath::submit(Incoming& incoming, Part whole) {
+  const std::shared_ptr<PublishLedger>& ledger = incoming.session.ledger();
+  auto& [part, split, is_delayed_copy] = whole;
+  auto publish = std::make_unique<PendingPublish>();
+  PartBatch batch = batch_of(part, is_delayed_copy ? incoming.delayed_batch : incoming.batch);
+  v1::ShardPublish& wire = publish->wire;
+  wire.set_shard(part.shard.value);
+  wire.set_producer_id(ledger->options().producer_id);
+  if (is_delayed_copy && !wire.producer_id().empty())
+    *wire.mutable_producer_id() += kDelayedCopySuffix;
+  wire.set_producer_epoch(ledger->options().producer_epoch);
+  wire.set_settled_below(incoming.received.settled_below);
+  wire.set_skips_sync(incoming.received.skips_sync);
+  wire.set_body_bytes(batch.bodies.size());
+  wire.set_batch(std::move(batch.batch));
+  for (v1::QueueTarget& target : part.targets) *wire.add_targets() = std::move(target);
+  publish->count = part.positions.empty() ? incoming.batch->count()
+                                          : static_cast<std::uint32_t>(part.positions.size());
+  wire.set_first_seq(incoming.received.first_seq +
+                     (part.positions.empty() ? 0 : part.positions.front()));
+  const bool has_holes = !part.positions.empty() &&
+                         part.positions.back() - part.positions.front() + 1 != publish->count;
+  for (std::size_t i = 0; has_holes && i < part.positions.size(); ++i) {
+    wire.add_seqs(incoming.received.first_seq + part.positions[i]);
+  }
+  publish->bodies = std::move(batch.bodies);
+  publish->required_index = part.required_index;
+  publish->ledger = ledger;
+  publish->received_at = time_.now;
+  publish->cost = publish->bodies.size() + kMessageCost * publish->count;
+  publish->held_bytes = wire.batch().size() + part.positions.size() * sizeof(part.positions[0]);
+  publish->overhead_bytes = kPendingPublishBytes + publish->held_bytes;
+  if (split != nullptr && !part.positions.empty()) publish->overhead_bytes += publish->cost;
+  for (const v1::QueueTarget& target : wire.targets()) {
+    const std::uint32_t messages = target.messages().empty()
+                                       ? publish->count
+                                       : static_cast<std::uint32_t>(target.messages_size());
+    stats_.count_queue(incoming.session, QueueId(target.queue_id()), messages);
+    publish->pairs += messages;
+    publish->overhead_bytes +=
+        sizeof target + kListedTargetBytes * static_cast<std::size_t>(target.messages_size());
+  }
+  publish->split = split;
+  publish->in_progress = incoming.received.in_progress;
+  publish->quota = incoming.quota;
+  if (incoming.is_paced) {
+    publish->header_window =
+        header_window_.reserve(incoming.session.identity().vhost, wire.batch().size());
+  }
+  publish->positions = std::move(part.positions);
+  ledger->hold(publish->held_bytes, publish->overhead_bytes);
+  partitions_.submit(std::move(publish));
 }
 
 // ---- replies from nodes

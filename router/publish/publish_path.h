@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -19,6 +20,7 @@
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/publish/batch_split.h"
+#include "router/publish/header_window.h"
 #include "router/publish/partition_router.h"
 #include "router/publish/publish_stats.h"
 #include "router/publish/retained_order.h"
@@ -35,8 +37,8 @@ namespace segue::router {
 class PublishPath final : private InflightPublishes::Listener {
  public:
   PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes, Duration shard_timeout,
-              CatalogView& catalog, const VhostUsage& usage, ShardRoutes& routes,
-              SessionTable& sessions, const LoopTime& time, AuditLog& audit, Logger& log);
+              CatalogView& catalog, VhostUsage& usage, ShardRoutes& routes, SessionTable& sessions,
+              const LoopTime& time, AuditLog& audit, Logger& log);
 
   void set_limits(const LimitsConfig& limits) { limits_ = limits; }
 
@@ -120,6 +122,12 @@ class PublishPath final : private InflightPublishes::Listener {
     kSubmitting,  // the messages are split by shard, a chunk at a time
     kDone,        // the batch was submitted, rejected or held, or its session was closed
   };
+  /// One shard's part of a batch, with the arguments of submit().
+  struct Part {
+    ShardPart messages;
+    std::shared_ptr<SplitBatch> split;
+    bool is_delayed_copy;
+  };
   /// The state of a batch until it has been routed and split.
   struct Incoming {
     Session& session;
@@ -154,6 +162,12 @@ class PublishPath final : private InflightPublishes::Listener {
     std::uint32_t next_message = 0;
     bool uniform = false;
     std::shared_ptr<SplitBatch> split = {};
+    /// The messages whose copies do not fit in max_bytes, and the reservation for the others.
+    std::map<std::uint32_t, Status> over_quota = {};
+    std::shared_ptr<const void> quota = {};
+    /// True if large headers go to several queues. The parts then wait for HeaderWindow.
+    bool is_paced = false;
+    std::list<Part> paced_parts = {};
 
     const Header& header_of(std::uint32_t message) const {
       return headers[batch->header_number(message)];
@@ -205,6 +219,10 @@ class PublishPath final : private InflightPublishes::Listener {
   static bool rewrite_batch(Incoming& incoming);
   /// Edits parsed_header_ for storage. Returns true if it changed.
   bool rewrite_header(Session& session, Header& header);
+  /// Fills in `over_quota` and `quota`.
+  void apply_quota(Incoming& incoming);
+  /// Returns true if the batch's headers are large, and some go to several queues.
+  static bool multiplies_headers(const Incoming& incoming);
   /// Counts and traces a batch whose routes are known.
   void report_routes(const Incoming& incoming);
   bool is_uniform(const Incoming& incoming) const;
@@ -220,6 +238,9 @@ class PublishPath final : private InflightPublishes::Listener {
   void send_return(Incoming& incoming, std::uint32_t message);
   void submit(Incoming& incoming, std::vector<ShardPart> parts,
               const std::shared_ptr<SplitBatch>& split, bool delayed_copy = false);
+  /// Returns kRetryLater if some of `paced_parts` must wait.
+  Step submit_paced(Incoming& incoming);
+  void submit(Incoming& incoming, Part whole);
   class Refusals;
   void complete_each(const PendingPublish& publish, const Refusals& refusals,
                      v1::Durability durability);
@@ -232,13 +253,14 @@ class PublishPath final : private InflightPublishes::Listener {
   const std::uint64_t max_fan_out_bytes_;
   const std::uint32_t shard_timeout_ms_;
   CatalogView& catalog_;
-  const VhostUsage& usage_;
+  VhostUsage& usage_;
   SessionTable& sessions_;
   const LoopTime& time_;
   AuditLog& audit_;
   PartitionRouter partitions_;
   RoutingScheduler scheduler_;
   RetainedOrder order_{time_};
+  HeaderWindow header_window_{time_};
   const std::shared_ptr<const Route> no_route_ = std::make_shared<Route>();
   PublishStats stats_{catalog_, time_};
   TraceTable traces_;

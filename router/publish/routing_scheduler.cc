@@ -16,26 +16,31 @@ constexpr int kMaxOverdrawnTasks = 256;
 
 void RoutingScheduler::defer(Session& session, std::uint64_t bytes, Task task) {
   std::list<Waiting>& tasks = tasks_[session.id()];
-  if (tasks.empty()) {
-    const auto [vhost, added] = vhosts_.try_emplace(session.identity().vhost);
-    vhost->second.push_back(&session);
-    if (added) turns_.push_back(vhost);
-  }
+  if (tasks.empty()) add_turn(session);
   tasks.push_back({std::move(task), bytes});
   session.ledger()->waiting_bytes += bytes;
+}
+
+void RoutingScheduler::add_turn(Session& session) {
+  const auto [vhost, added] = vhosts_.try_emplace(session.identity().vhost);
+  vhost->second.push_back(&session);
+  if (added) turns_.push_back(vhost);
 }
 
 void RoutingScheduler::forget(const Session& session) {
   if (tasks_.erase(session.id()) == 0) return;
   for (auto& [name, sessions] : vhosts_) std::erase(sessions, &session);
+  std::erase(blocked_, &session);
 }
 
 void RoutingScheduler::run() {
   budget_.refill();
+  for (; !blocked_.empty(); blocked_.pop_front()) add_turn(*blocked_.front());
   while (!turns_.empty() && !budget_.exhausted()) {
     std::list<Session*>& sessions = turns_.front()->second;
     while (!sessions.empty() && !budget_.exhausted()) {
-      if (serve(*sessions.front()) == Step::kRetryLater) sessions.push_back(sessions.front());
+      if (serve(*sessions.front()) == Step::kRetryLater)
+        (budget_.exhausted() ? sessions : blocked_).push_back(sessions.front());
       sessions.pop_front();
     }
     if (sessions.empty()) {

@@ -17,14 +17,19 @@ namespace segue::router {
 /// each, so a tenant gains nothing by opening more connections. Not thread-safe.
 class RoutingScheduler {
  public:
-  /// May return kRetryLater only if the budget is exhausted.
+  /// A task that returns kRetryLater with budget left waits for an event, such as a confirm. It
+  /// runs again in the next loop iteration, but does not keep the loop from sleeping.
   using Task = std::function<Step()>;
 
   RoutingBudget& budget() { return budget_; }
-  /// Returns true if new work need not wait.
-  bool may_start() const { return idle() && !budget_.exhausted(); }
+  /// Returns true if the session's new work need not wait.
+  bool may_start(const Session& session) const {
+    return idle() && !budget_.exhausted() && !is_waiting(session);
+  }
   bool is_waiting(const Session& session) const { return tasks_.contains(session.id()); }
+  /// Returns true if no task waits for the budget.
   bool idle() const { return turns_.empty(); }
+  bool empty() const { return tasks_.empty(); }
 
   /// Queues `task` after the session's other tasks. Its `bytes` count as the session's memory.
   void defer(Session& session, std::uint64_t bytes, Task task);
@@ -40,6 +45,7 @@ class RoutingScheduler {
   };
   using Vhosts = std::map<std::string, std::list<Session*>>;
 
+  void add_turn(Session& session);
   /// Runs the session's tasks until the budget runs out. Returns kDone if none is left.
   Step serve(Session& session);
 
@@ -49,6 +55,7 @@ class RoutingScheduler {
   // turns.
   Vhosts vhosts_;
   std::list<Vhosts::iterator> turns_;
+  std::list<Session*> blocked_;  // their first tasks wait for an event
 };
 
 }  // namespace segue::router

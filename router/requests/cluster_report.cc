@@ -168,6 +168,7 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     description.set_certificate_expires_ms(node->state.certificate_expires_ms());
     description.set_slow_reason(node->state.slow_reason());
     description.set_resize_ms(node->state.resize_ms());
+    description.set_vhosts_out_of_keys(node->state.vhosts_out_of_keys());
     *description.mutable_declare_waits_ms() = node->state.declare_waits_ms();
     description.set_clock_skew_ms(node->clock_skew_ms);
     description.set_pid(node->hello.pid());

@@ -1,5 +1,6 @@
 #include "router/requests/queue_requests.h"
 
+#include "common/names/mqtt_names.h"
 #include "common/rules/partition_rules.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
@@ -117,7 +118,9 @@ void QueueRequests::browse(const RequestContext& context, const v1::Browse& requ
   if (!queue) return context.fail(queue.status(), request.queue());
   v1::QueueRequest query;
   *query.mutable_browse() = request;
-  send(**queue, std::move(query), {.wait_for_node = true},
+  // A read of retained messages that timed out would be repeated, and lose its place at the node.
+  const bool no_timeout = request.queue() == kMqttRetainedQueue;
+  send(**queue, std::move(query), {.wait_for_node = true, .no_timeout = no_timeout},
        [context](v1::QueueReply& answer, const SharedBytes& bodies) {
          if (answer.has_error()) return context.fail(answer.error());
          v1::Reply reply;

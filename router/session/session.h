@@ -149,6 +149,9 @@ class Session {
   std::uint64_t shared_bytes() const { return own_bodies_ == nullptr ? 0 : own_bodies_->used(); }
   /// Returns the number of messages sent to the session's consumers.
   std::uint64_t delivered() const { return delivered_; }
+  /// Returns when the client last settled a delivery, or was reported to have received one.
+  TimePoint consumed_at() const { return consumed_at_; }
+  void note_consumed() { consumed_at_ = time_.now; }
 
   /// Marks the session as ended. The client will receive a Close frame.
   void close(Status reason) { end(std::move(reason), true); }
@@ -194,6 +197,7 @@ class Session {
   TimePoint opened_at_{};
   std::int64_t opened_ms_ = 0;
   std::uint64_t delivered_ = 0;
+  TimePoint consumed_at_{};
   bool logged_ = false;
   bool ended_ = false;
   bool interrupted_ = false;

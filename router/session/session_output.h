@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "common/base/bytes.h"
@@ -35,6 +36,9 @@ class SessionOutput {
   /// Returns the memory used by output that the client has not read yet, and by any other buffers
   /// of the protocol. Leaves out Session::shared_bytes().
   virtual std::uint64_t unsent_bytes() const { return 0; }
+  /// Returns about how many bytes the client has read so far. Returns nullopt if no delivery waits
+  /// for it, or if the protocol cannot tell. May cost a system call.
+  virtual std::optional<std::uint64_t> read_position() const { return std::nullopt; }
   /// Returns true if unsent_bytes() is 0, and will stay 0 until the next Session::wake().
   virtual bool is_idle() const { return false; }
   virtual std::size_t channel_count() const { return 1; }

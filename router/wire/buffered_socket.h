@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -142,6 +143,12 @@ class BufferedSocket {
   void write_ahead(std::string frame);
   /// Passes the output to the socket. Returns the number of bytes that were written at once.
   std::size_t flush();
+  /// Returns about how much output has reached the client's machine. Unlike the written bytes, this
+  /// grows in small steps for a slow reader. Costs a system call.
+  std::uint64_t delivered_bytes() const {
+    return output_.written_ -
+           std::min<std::uint64_t>(output_.written_, socket_->undelivered_bytes());
+  }
   /// Reports the deliveries that have been written to the session, which then sends more.
   void report_written() { link_.on_written(output_.written_); }
   /// Returns true if the client must read its replies before it gets more. Deliveries do not count,

@@ -30,7 +30,7 @@ WireConnection::Progress SessionConnection::poll() {
   shared_.begin_turn();
   client.report_written();
   for (bool again = true; again && state_ != State::kClosed && !shared_.must_yield();) {
-    for (SessionLink::Event& event : shared_.link.take_events()) take_event(event);
+    if (take_events() == Step::kRetryLater) break;
     resume();
     shared_.batches.flush();
     shared_.requests.poll();
@@ -50,7 +50,7 @@ WireConnection::Progress SessionConnection::poll() {
   client.allow_input(has_opened_ ? shared_.link.session() : nullptr);
   const bool waited_for_output = was_backed_up || shared_.awaits_output || !shared_.delivering;
   return {.yielded = shared_.end_turn() || (has_written && waited_for_output),
-          .logged_in = has_opened_,
+          .vhost = has_opened_ ? std::string_view(shared_.vhost) : std::string_view(),
           .waits = state_ == State::kReleasing && !shared_.failure,
           .finished = state_ == State::kClosed && client.disconnected(),
           .handled_bytes = client.input().consumed() + buffer_.offset() - handled_before,
@@ -60,6 +60,14 @@ WireConnection::Progress SessionConnection::poll() {
 std::uint64_t SessionConnection::memory_bytes() const {
   return shared_.socket.memory_bytes() + shared_.batches.memory_bytes() +
          shared_.requests.memory_bytes();
+}
+
+std::optional<std::uint64_t> SessionConnection::read_position() const {
+  const Session* const session = shared_.link.session();
+  const bool holds_bodies = session != nullptr && session->shared_bytes() > 0;
+  if (!holds_bodies && shared_.link.unwritten_delivery_bytes() == 0 && !holds_deliveries())
+    return std::nullopt;
+  return shared_.socket.delivered_bytes();
 }
 
 // ---- the session
@@ -117,6 +125,19 @@ Status SessionConnection::log_in(Login login) {
   shared_.link.open(std::move(identity), std::move(credentials),
                     login.heartbeat == Duration::zero() ? Duration::max() : login.heartbeat);
   return {};
+}
+
+Step SessionConnection::take_events() {
+  std::vector<SessionLink::Event> events = shared_.link.take_events();
+  for (std::size_t i = 0; i < events.size(); ++i) {
+    // Converting the headers of one delivery can use up a turn.
+    if (shared_.must_yield()) {
+      shared_.link.put_back(std::span(events).subspan(i));
+      return Step::kRetryLater;
+    }
+    take_event(events[i]);
+  }
+  return Step::kDone;
 }
 
 void SessionConnection::take_event(SessionLink::Event& event) {

@@ -56,6 +56,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   void wake() final { on_work_(); }
   /// An override adds the protocol's own memory.
   std::uint64_t memory_bytes() const override;
+  std::optional<std::uint64_t> read_position() const final;
 
   // ---- logging in
 
@@ -103,6 +104,8 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   /// Receives the session's other frames, such as confirms, returns and cancellations. The callback
   /// for a reply has already run.
   virtual void on_session_frame(v1::RouterFrame& frame, const SharedBytes& bodies) = 0;
+  /// Returns true if the protocol holds deliveries that it has not written.
+  virtual bool holds_deliveries() const { return false; }
   /// Does the work that can let the input continue.
   virtual void resume() {}
   /// Returns true while the protocol cannot take another frame, for example during a request.
@@ -138,6 +141,8 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
     kClosed,
   };
 
+  /// Returns kRetryLater if the turn has ended before the last event.
+  Step take_events();
   void take_event(SessionLink::Event& event);
   void on_session_opened();
   bool wants_input() const;

@@ -1,5 +1,6 @@
 #include "router/wire/session_link.h"
 
+#include <iterator>
 #include <utility>
 
 namespace segue::router {
@@ -39,6 +40,9 @@ class SessionLink::Output final : public SessionOutput {
     if (link_ == nullptr) return 0;
     if (!memory_bytes) memory_bytes = link_->owner_.memory_bytes();
     return *memory_bytes;
+  }
+  std::optional<std::uint64_t> read_position() const override {
+    return link_ == nullptr ? std::nullopt : link_->owner_.read_position();
   }
   std::size_t channel_count() const override {
     return link_ == nullptr ? 0 : link_->owner_.channel_count();
@@ -98,6 +102,11 @@ Session* SessionLink::session() const {
 
 void SessionLink::on_memory_changed() {
   if (output_ != nullptr) output_->memory_bytes.reset();
+}
+
+void SessionLink::put_back(std::span<Event> events) {
+  events_.insert(events_.begin(), std::make_move_iterator(events.begin()),
+                 std::make_move_iterator(events.end()));
 }
 
 bool SessionLink::can_request() const {

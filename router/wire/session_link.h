@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "common/base/range_set.h"
@@ -24,6 +25,7 @@ class SessionLink {
     virtual void wake() = 0;
     virtual std::uint64_t memory_bytes() const = 0;
     /// See SessionOutput. The defaults suit a protocol without channels.
+    virtual std::optional<std::uint64_t> read_position() const { return std::nullopt; }
     virtual std::size_t channel_count() const { return 1; }
     virtual void describe_channels(v1::SessionDescription& /*session*/) const {}
   };
@@ -65,6 +67,8 @@ class SessionLink {
 
   bool has_events() const { return !events_.empty(); }
   std::vector<Event> take_events() { return std::exchange(events_, {}); }
+  /// Returns the last events of a take_events() to the front of the queue.
+  void put_back(std::span<Event> events);
 
   // ---- requests
 

@@ -48,8 +48,9 @@ class WireConnection {
   struct Progress {
     /// True if work is left, which waits until the other connections have had their turn.
     bool yielded = false;
-    /// True from the end of the login on. Until then, the limits of ConnectionGuard apply.
-    bool logged_in = false;
+    /// Empty until the login has ended, and the limits of ConnectionGuard apply until then. Valid
+    /// as long as the connection.
+    std::string_view vhost = {};
     /// True if poll() must also run in the next loop iteration, whenever that is.
     bool waits = false;
     /// True if the socket and the session are gone. The connection is then destroyed.
@@ -65,7 +66,7 @@ class WireConnection {
   virtual ~WireConnection() = default;
 
   virtual const BufferedSocket& socket() const = 0;
-  /// Receives every event after kOpened. A call to poll() follows.
+  /// Receives every event after kOpened, except kHandshaking. A call to poll() follows.
   virtual void on_socket_event(tcp::SocketEvent& event) = 0;
   virtual Progress poll() = 0;
   /// Returns the next time at which it has work. May run earlier than requested.

@@ -12,6 +12,10 @@ namespace {
 // The most client input that one loop iteration handles. In the worst case, which is many tiny
 // header values, parsing it takes some tens of milliseconds.
 constexpr std::uint64_t kInputBytesPerIteration = 1 << 20;
+// The turn of a virtual host ends after this much of such work, of which each poll() costs a
+// little.
+constexpr std::uint64_t kBytesPerTurn = 128 << 10;
+constexpr std::uint64_t kBytesPerPoll = 512;
 
 }  // namespace
 
@@ -19,7 +23,7 @@ std::unique_ptr<WireConnection> WireServer::accept(std::string_view protocol,
                                                    const tcp::SocketEvent& opened) {
   const auto found = protocols_.find(protocol);
   SEGUE_CHECK(found != protocols_.end());
-  return found->second->accept(opened, [this, id = opened.id] { runnable_.insert(id); });
+  return found->second->accept(opened, [this, id = opened.id] { wake(id); });
 }
 
 void WireServer::hand_over(Id id, std::string_view protocol) {
@@ -27,19 +31,23 @@ void WireServer::hand_over(Id id, std::string_view protocol) {
   std::vector<tcp::SocketEvent> events = connection->socket().replay(id);
   connection = accept(protocol, events.front());
   for (std::size_t i = 1; i < events.size(); ++i) connection->on_socket_event(events[i]);
-  runnable_.insert(id);
+  wake(id);
 }
 
 void WireServer::on_event(tcp::SocketEvent& event) {
   const Id id = event.id;
   if (event.type == tcp::SocketEvent::Type::kOpened) {
     connections_[id].connection = accept(event.protocol, event);
-    guard_.add(id, event.text, services_.time.now);
+    guard_.add(id, event.text, services_.time.now, event.listener);
+    if (event.is_tls) guard_.await_handshake(id, services_.time.now);
     return guard_.check(services_.time.now);
   }
+  if (event.type == tcp::SocketEvent::Type::kHandshaking)
+    return guard_.begin_handshake(id, services_.time.now);
+  if (event.type == tcp::SocketEvent::Type::kSecured) guard_.end_handshake(id, services_.time.now);
   if (event.type == tcp::SocketEvent::Type::kProxied) guard_.set_address(id, event.text);
   connections_.at(id).connection->on_socket_event(event);
-  runnable_.insert(id);
+  wake(id);
 }
 
 void WireServer::on_tick() {
@@ -64,43 +72,49 @@ bool WireServer::end_iteration() {
   return used_core;
 }
 
+void WireServer::wake(Id id) {
+  const auto found = connections_.find(id);
+  if (found != connections_.end() && !std::exchange(found->second.is_runnable, true))
+    runnable_.push(found->second.vhost, id);
+}
+
 bool WireServer::serve_connections() {
   if (handled_bytes_ >= kInputBytesPerIteration) return false;
   const bool had_work = !runnable_.empty();
-  if (!had_work && waiting_.empty()) return false;
-  runnable_.merge(waiting_);
-  waiting_.clear();
-  const Users& users = services_.catalog.state().users();
-  turns_.assign(runnable_.begin(), runnable_.end());
-  runnable_.clear();
-  std::rotate(turns_.begin(), std::ranges::lower_bound(turns_, first_turn_), turns_.end());
-  for (auto turn = turns_.begin(); turn != turns_.end(); ++turn) {
-    const Id id = *turn;
-    if (handled_bytes_ >= kInputBytesPerIteration) {
-      first_turn_ = id;
-      runnable_.insert(turn, turns_.end());
-      break;
-    }
-    const auto found = connections_.find(id);
-    if (found == connections_.end()) continue;
-    Entry& entry = found->second;
-    const std::int64_t work_before = users.work();
-    const WireConnection::Progress progress = entry.connection->poll();
-    if (!progress.successor.empty()) hand_over(id, progress.successor);
-    if (progress.yielded) runnable_.insert(id);
-    // A unit of permission work takes no longer than a byte of input.
-    handled_bytes_ +=
-        progress.handled_bytes + static_cast<std::uint64_t>(users.work() - work_before);
-    if (progress.logged_in && !std::exchange(entry.logged_in, true)) guard_.log_in(id);
-    if (progress.waits) waiting_.insert(id);
-    // Traffic postpones the timer. Letting it fire early is cheaper than moving it every time.
-    if (progress.next_timer < entry.timer) set_timer(id, progress.next_timer);
-    if (!progress.finished) continue;
-    set_timer(id, TimePoint::max());
-    guard_.remove(id);
-    connections_.erase(found);
+  for (const Id id : std::exchange(waiting_, {})) wake(id);
+  for (std::size_t left = runnable_.size(); left > 0 && handled_bytes_ < kInputBytesPerIteration;
+       --left) {
+    const std::uint64_t bytes = kBytesPerPoll + serve(runnable_.pop());
+    handled_bytes_ += bytes;
+    if ((turn_bytes_ += bytes) < kBytesPerTurn) continue;
+    turn_bytes_ = 0;
+    runnable_.end_turn();
   }
   return had_work;
+}
+
+std::uint64_t WireServer::serve(Id id) {
+  const auto found = connections_.find(id);
+  if (found == connections_.end()) return 0;
+  Entry& entry = found->second;
+  entry.is_runnable = false;
+  const Users& users = services_.catalog.state().users();
+  const std::int64_t work_before = users.work();
+  const WireConnection::Progress progress = entry.connection->poll();
+  if (!progress.successor.empty()) hand_over(id, progress.successor);
+  if (entry.vhost.empty() && !progress.vhost.empty()) guard_.log_in(id);
+  entry.vhost = progress.vhost;
+  if (progress.yielded) wake(id);
+  if (progress.waits) waiting_.insert(id);
+  // Traffic postpones the timer. Letting it fire early is cheaper than moving it every time.
+  if (progress.next_timer < entry.timer) set_timer(id, progress.next_timer);
+  if (progress.finished) {
+    set_timer(id, TimePoint::max());
+    guard_.remove(id);
+    connections_.erase(id);
+  }
+  // A unit of permission work takes no longer than a byte of input.
+  return progress.handled_bytes + static_cast<std::uint64_t>(users.work() - work_before);
 }
 
 std::uint64_t WireServer::arrived_bytes(Id id) {
@@ -112,7 +126,7 @@ void WireServer::evict(Id id, std::string_view reason) {
   services_.log.warn("connection_closed",
                      {{"address", connection.socket().address()}, {"reason", reason}});
   connection.abort();
-  runnable_.insert(id);
+  wake(id);
 }
 
 }  // namespace segue::router

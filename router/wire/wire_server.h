@@ -4,15 +4,16 @@
 #include <set>
 #include <unordered_map>
 #include <utility>
-#include <vector>
 
+#include "common/base/fair_queue.h"
 #include "common/sockets/connection_guard.h"
 #include "router/wire/wire_protocol.h"
 
 namespace segue::router {
 
-/// Owns the connections of all wire protocols. Lets them take turns, runs their timers, and closes
-/// those that exceed the limits before login. Does no I/O, and is not thread-safe.
+/// Owns the connections of all wire protocols. Runs their timers, and closes those that exceed the
+/// limits before login. Virtual hosts take turns, and the connections that have not logged in share
+/// one turn. Does no I/O, and is not thread-safe.
 class WireServer final : private ConnectionGuard::Host {
  public:
   explicit WireServer(const WireServices& services)
@@ -43,13 +44,17 @@ class WireServer final : private ConnectionGuard::Host {
   struct Entry {
     std::unique_ptr<WireConnection> connection;
     TimePoint timer = TimePoint::max();
-    bool logged_in = false;
+    std::string_view vhost;  // see WireConnection::Progress
+    bool is_runnable = false;
   };
 
   std::unique_ptr<WireConnection> accept(std::string_view protocol, const tcp::SocketEvent& opened);
   /// Replaces the connection with one of another protocol, which gets the same input.
   void hand_over(Id id, std::string_view protocol);
+  void wake(Id id);
   bool serve_connections();
+  /// Returns the work that the connection has done.
+  std::uint64_t serve(Id id);
   /// Replaces the connection's timer. TimePoint::max() cancels it.
   void set_timer(Id id, TimePoint time);
   std::uint64_t arrived_bytes(Id id) override;
@@ -59,11 +64,10 @@ class WireServer final : private ConnectionGuard::Host {
   const WireServices services_;
   std::map<std::string, std::unique_ptr<WireProtocol>, std::less<>> protocols_;
   ConnectionGuard guard_;
-  std::set<Id> runnable_;
-  std::vector<Id> turns_;  // of the current serve_connections(); kept for its memory
-  std::set<Id> waiting_;   // see WireConnection::Progress::waits
+  FairQueue<Id> runnable_;  // by virtual host
+  std::set<Id> waiting_;    // see WireConnection::Progress::waits
   std::uint64_t handled_bytes_ = 0;
-  Id first_turn_ = 0;  // the connection at which the limit on input last stopped an iteration
+  std::uint64_t turn_bytes_ = 0;  // the part of the work that the current virtual host has done
   std::set<std::pair<TimePoint, Id>> timers_;
   std::unordered_map<Id, Entry> connections_;
 };

@@ -4,6 +4,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <list>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
 #include <unordered_map>
 
 namespace segue::node {
@@ -11,21 +16,29 @@ namespace segue::node {
 class Consumer;
 
 /// Limits the delivery bytes in flight to one router. Divides the limit among client sessions, so
-/// that stalled clients cannot starve the others.
+/// that stalled clients cannot starve the others. See docs/decisions/0103.
 ///
 /// Half of the limit is a shared pool. A session may take from the pool only while it holds fewer
-/// bytes than remain free.
+/// bytes than remain free. The other half is reserved in equal shares, one for each possible
+/// session. A message that fits in neither may still be sent if has_headroom() is true.
 ///
-/// The other half is reserved in equal shares, one for each possible session. A share always allows
-/// one message of any size. The total can therefore exceed the limit by one message per session.
+/// A delivery counts for its session until the client has received it. It normally counts as long
+/// in the total. A large body instead counts there until the router returns its loan, which it does
+/// at once if it has the same body already.
 ///
 /// Reactor thread only.
 class LinkBudget {
  public:
+  /// A virtual host.
+  struct Tenant {
+    std::uint64_t bytes = 0;
+    bool waits = false;  // has_headroom() has returned false since the last report
+  };
   /// A client's session at the router.
   struct Session {
     std::uint64_t bytes = 0;
     std::size_t consumers = 0;
+    std::shared_ptr<Tenant> tenant;
   };
 
   LinkBudget(std::uint64_t limit, std::uint64_t sessions) { resize(limit, sessions); }
@@ -33,28 +46,17 @@ class LinkBudget {
   LinkBudget& operator=(const LinkBudget&) = delete;
 
   /// Changes the limit. Bytes that are already in flight may exceed the new one.
-  void resize(std::uint64_t limit, std::uint64_t sessions) {
-    common_ = limit / 2;
-    share_ = std::max<std::uint64_t>(1, limit / 2 / std::max<std::uint64_t>(1, sessions));
-    to_visit_ = waiting_.size();
-  }
+  void resize(std::uint64_t limit, std::uint64_t sessions);
   /// Changes the number of sessions, and keeps the limit.
   void set_sessions(std::uint64_t sessions) { resize(2 * common_, sessions); }
 
   /// Registers a consumer of `session`. The result is valid until the session's last consumer
   /// leaves.
-  Session& join(std::uint64_t session) {
-    Session& joined = sessions_[session];
-    ++joined.consumers;
-    return joined;
-  }
-  void leave(std::uint64_t session) {
-    const auto found = sessions_.find(session);
-    if (--found->second.consumers == 0) sessions_.erase(found);
-  }
+  Session& join(std::uint64_t session, std::string_view vhost);
+  void leave(std::uint64_t session);
 
   /// Returns the bytes available to a consumer that has `consumer_bytes` in flight. Any nonzero
-  /// result permits at least one message, however large.
+  /// result also permits one larger message, if has_headroom() is true for it.
   std::uint64_t room(const Session& session, std::uint64_t consumer_bytes) const {
     const std::uint64_t free = common_ > bytes_ ? common_ - bytes_ : 0;
     // A session may hold only as many bytes as it leaves free in the shared pool. Granting bytes
@@ -66,16 +68,36 @@ class LinkBudget {
     // message anyway. Otherwise a stalled consumer in the same session could starve it.
     return consumer_bytes == 0 && free > 0 ? 1 : 0;
   }
-  void add(Session& session, std::uint64_t bytes) {
+  /// Returns true if the virtual host may be sent `bytes` beyond any room(). Otherwise the caller
+  /// must wait, and take_congested_vhosts() reports that.
+  bool has_headroom(Tenant& tenant, std::uint64_t bytes);
+  bool has_headroom(std::string_view vhost, std::uint64_t bytes);
+  /// If has_headroom() has returned false since the previous call, retries the blocked consumers.
+  /// It then returns the virtual host that holds the most, and the one that holds the most of those
+  /// that wait. Call once per second.
+  std::set<std::string> take_congested_vhosts();
+
+  /// These count the `bytes` of deliveries. Of those, `lent` are left to lend().
+  void add(Session& session, std::uint64_t bytes, std::uint64_t lent = 0) {
     session.bytes += bytes;
-    bytes_ += bytes;
+    session.tenant->bytes += bytes - lent;
+    bytes_ += bytes - lent;
   }
-  void remove(Session& session, std::uint64_t bytes) {
+  void remove(Session& session, std::uint64_t bytes, std::uint64_t lent = 0) {
     session.bytes -= bytes;
-    bytes_ -= bytes;
+    session.tenant->bytes -= bytes - lent;
+    bytes_ -= bytes - lent;
     if (bytes > 0) to_visit_ = waiting_.size();
   }
   std::uint64_t bytes() const { return bytes_; }
+
+  /// Records that the router returns loans, which older versions do not.
+  void enable_loans() { lends_ = true; }
+  bool lends() const { return lends_; }
+  /// Counts bodies until end_loan(). Returns their NodeDelivery.loan, which is 0 unless lends().
+  std::uint64_t lend(std::string_view vhost, std::uint64_t bytes);
+  /// Ignores an unknown number.
+  void end_loan(std::uint64_t number);
 
   /// Adds a blocked consumer to the wait list. Returns the handle for remove_waiting().
   std::list<Consumer*>::iterator add_waiting(Consumer& consumer) {
@@ -96,10 +118,21 @@ class LinkBudget {
   }
 
  private:
+  struct Loan {
+    std::shared_ptr<Tenant> tenant;
+    std::uint64_t bytes;
+  };
+
+  const std::shared_ptr<Tenant>& tenant_of(std::string_view vhost);
+
   std::uint64_t common_ = 0;
   std::uint64_t share_ = 0;
   std::uint64_t bytes_ = 0;
   std::unordered_map<std::uint64_t, Session> sessions_;
+  std::map<std::string, std::shared_ptr<Tenant>, std::less<>> tenants_;
+  std::unordered_map<std::uint64_t, Loan> loans_;
+  std::uint64_t last_loan_ = 0;
+  bool lends_ = false;
   std::list<Consumer*> waiting_;
   std::size_t to_visit_ = 0;  // how many consumers at the front of waiting_ are due for a retry
 };

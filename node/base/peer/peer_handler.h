@@ -35,6 +35,7 @@ struct PeerIdentity {
   /// believe that the link is up.
   std::optional<TimePoint> expires_at = {};
   LinkEnding ending = LinkEnding::kOther;  // set for on_peer_lost()
+  bool returns_loans = false;              // see PeerHello
 };
 
 /// Receives peer events from LinkServer. Called on the reactor thread, never from within a

@@ -15,10 +15,11 @@ void clear_items(v1::NodeFrame& frame) {
   if (frame.has_queue_replies()) frame.mutable_queue_replies()->Clear();
 }
 
-/// Returns true if `bodies` is one large buffer. It then gets a frame of its own, because a frame
-/// that also has other bodies would need a copy of it.
-bool need_own_frame(const std::vector<SharedBytes>& bodies) {
-  return bodies.size() == 1 && bodies[0].is_worth_sharing();
+/// Returns true if the bodies need a frame of their own. Their receiver can then keep them without
+/// a copy, and without keeping other bodies alive.
+bool needs_own_frame(const v1::NodeDelivery& delivery, const std::vector<SharedBytes>& bodies) {
+  return delivery.body_bytes() >= kMinSharedBytes &&
+         (delivery.loan() != 0 || (bodies.size() == 1 && bodies[0].is_worth_sharing()));
 }
 
 }  // namespace
@@ -35,7 +36,7 @@ void PeerOutbox::add(v1::ShardConfirm confirm) {
 }
 
 void PeerOutbox::add(v1::NodeDelivery delivery, std::vector<SharedBytes> bodies) {
-  const bool is_alone = need_own_frame(bodies);
+  const bool is_alone = needs_own_frame(delivery, bodies);
   if (is_alone) flush_deliveries();
   deliveries_.add_bodies(std::move(bodies), delivery.body_bytes());
   *deliveries_.frame.mutable_deliveries()->add_deliveries() = std::move(delivery);
@@ -53,7 +54,7 @@ void PeerOutbox::add(v1::ConsumerEvent event) {
 }
 
 void PeerOutbox::add(v1::QueueReply reply, std::vector<SharedBytes> bodies) {
-  const bool is_alone = need_own_frame(bodies);
+  const bool is_alone = needs_own_frame(reply.delivery(), bodies);
   if (is_alone) flush();
   queue_replies_.add_bodies(std::move(bodies), reply.delivery().body_bytes());
   *queue_replies_.frame.mutable_queue_replies()->add_replies() = std::move(reply);

@@ -35,6 +35,14 @@ std::uint32_t messages_within(const MessageRun& run, std::uint32_t max_count, st
   return low;
 }
 
+std::uint32_t deliverable_count(const MessageRun& run, std::uint64_t room) {
+  const std::uint32_t count = std::max(1u, messages_within(run, run.count, room));
+  if (!run.batch->any_large_body()) return count;
+  std::uint32_t small = 0;
+  while (small < count && run.batch->body_size(run.begin + small) < kMinSharedBytes) ++small;
+  return std::max(1u, small);
+}
+
 void Consumer::subscribe(Queue& queue, const v1::Subscribe& request) {
   queue_ = &queue;
   no_ack_ = request.no_ack();
@@ -106,14 +114,15 @@ void Consumer::restore(const v1::MovedConsumer& moved) {
 Consumer::~Consumer() {
   if (deadlines_ != nullptr) deadlines_->forget(*this);
   end_wait();
-  release(window_.bytes());
+  release(window_.bytes(), window_.lent_bytes());
   if (budget_ != nullptr) budget_->leave(session_);
 }
 
-void Consumer::attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session) {
+void Consumer::attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session,
+                             std::string_view vhost) {
   budget_ = std::move(budget);
   session_ = session;
-  budget_session_ = &budget_->join(session);
+  budget_session_ = &budget_->join(session, vhost);
 }
 
 void Consumer::on_queue_deleted() {
@@ -122,19 +131,20 @@ void Consumer::on_queue_deleted() {
   unacked_ = Unacked();
   // Stop counting this consumer's in-flight deliveries for flow control. The router has dropped the
   // consumer, so it will never confirm receiving them.
-  release(window_.bytes());
+  release(window_.bytes(), window_.lent_bytes());
   window_.clear();
 }
 
-void Consumer::release(std::uint64_t bytes) {
-  if (budget_ != nullptr) budget_->remove(*budget_session_, bytes);
+void Consumer::release(std::uint64_t bytes, std::uint64_t lent_bytes) {
+  if (budget_ != nullptr) budget_->remove(*budget_session_, bytes, lent_bytes);
 }
 
 void Consumer::received(std::uint64_t number) {
   last_received_ = std::clamp(number, last_received_, next_number_ - 1);
   const std::uint64_t before = window_.bytes();
+  const std::uint64_t lent_before = window_.lent_bytes();
   window_.received(number);
-  release(before - window_.bytes());
+  release(before - window_.bytes(), lent_before - window_.lent_bytes());
 }
 
 std::vector<Unacked::Numbered> Consumer::take_uncounted(std::uint64_t number) {
@@ -163,8 +173,12 @@ void Consumer::end_wait() {
 }
 
 bool Consumer::has_credit() const {
-  if (!has_own_credit()) return false;
-  return budget_ == nullptr || budget_->room(*budget_session_, window_.bytes()) > 0;
+  return has_own_credit() && (budget_ == nullptr || fits_budget(awaited_bytes_));
+}
+
+bool Consumer::fits_budget(std::uint64_t bytes) const {
+  const std::uint64_t room = budget_->room(*budget_session_, window_.bytes());
+  return room > 0 && (bytes <= room || budget_->has_headroom(*budget_session_->tenant, bytes));
 }
 
 bool Consumer::has_own_credit() const {
@@ -196,7 +210,7 @@ std::uint64_t Consumer::overhead_of(const MessageRun& run, std::uint32_t count) 
   return kMessageOverhead + largest_header + kConversionWeight * excess_of(largest_header);
 }
 
-std::uint32_t Consumer::admits(const MessageRun& run) const {
+std::uint32_t Consumer::admits(const MessageRun& run) {
   // This limit comes first, so that the others look only at the messages that it admits.
   std::uint32_t count = run.count;
   if (!no_ack_ && prefetch_count_ > 0) {
@@ -213,8 +227,10 @@ std::uint32_t Consumer::admits(const MessageRun& run) const {
   }
   if (budget_ != nullptr && count > 0) {
     const std::uint64_t room = budget_->room(*budget_session_, window_.bytes());
-    const std::uint32_t within = messages_within(run, count, room, overhead);
-    count = room > 0 ? std::max(1u, within) : 0;
+    const std::uint64_t first_bytes = run.batch->body_size(run.begin) + overhead;
+    count = messages_within(run, count, room, overhead);
+    if (count == 0 && fits_budget(first_bytes)) count = 1;
+    awaited_bytes_ = count == 0 ? first_bytes : 0;
   }
   if (no_ack_) return count;
   if (prefetch_bytes_ > 0 && count > 0) {
@@ -235,8 +251,9 @@ std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs
   last_delivery_bytes_ = bytes;
   if (window_bytes_ > 0) {
     const std::uint64_t cost = bytes + run.count * overhead_of(run, run.count);
-    window_.add(next_number_ - 1, cost);
-    if (budget_ != nullptr) budget_->add(*budget_session_, cost);
+    const std::uint64_t lent = starts_large(run) && budget_ && budget_->lends() ? bytes : 0;
+    window_.add(next_number_ - 1, cost, lent);
+    if (budget_ != nullptr) budget_->add(*budget_session_, cost, lent);
   }
   if (!needs_ack) return first;
   if (stream_) queue = kNoLane;

@@ -26,6 +26,16 @@ struct Queue;
 std::uint32_t messages_within(const MessageRun& run, std::uint32_t max_count, std::uint64_t limit,
                               std::uint64_t overhead = 0);
 
+/// Returns true if the first message of `run` is large. Such a message is always delivered alone,
+/// so that the router can share its body among all its receivers.
+inline bool starts_large(const MessageRun& run) {
+  return run.batch->any_large_body() && run.batch->body_size(run.begin) >= kMinSharedBytes;
+}
+
+/// Returns how many messages of `run` may be delivered together: one large message, or those before
+/// the first large one that fit in `room` bytes. The result is at least 1.
+std::uint32_t deliverable_count(const MessageRun& run, std::uint64_t room);
+
 /// Tracks the credit and the unacknowledged deliveries of one subscription. A Consumer without a
 /// subscription tracks the messages that one session fetched with get requests. Reactor thread
 /// only.
@@ -67,7 +77,10 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   }
   /// Makes this consumer share `budget`, the limit on bytes in flight to its router. `session` is
   /// the consumer's client session. Must be called before the first delivery.
-  void attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session);
+  void attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session,
+                     std::string_view vhost);
+  /// Returns null before attach_budget().
+  LinkBudget* budget() const { return budget_.get(); }
   void set_prefetch(std::uint32_t count, std::uint64_t bytes, bool paused = false) {
     paused_ = paused;
     prefetch_count_ = count;
@@ -114,10 +127,12 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
 
   /// Returns true if the prefetch limits and byte budgets allow another delivery.
   bool has_credit() const;
-  /// Returns how many messages from the start of `run` fit in the current credit.
-  std::uint32_t admits(const MessageRun& run) const;
+  /// Returns how many messages from the start of `run` fit in the current credit. If the router has
+  /// no memory for the first, has_credit() is false until it has.
+  std::uint32_t admits(const MessageRun& run);
   /// Assigns delivery numbers (tags) to the messages in `run` and returns the first. If
-  /// `needs_ack`, tracks the messages as unacknowledged.
+  /// `needs_ack`, tracks the messages as unacknowledged. If starts_large(), the caller must pass
+  /// the body to LinkBudget::lend().
   std::uint64_t deliver(QueueId queue, const MessageRun& run, bool needs_ack);
 
   std::uint64_t next_number() const { return next_number_; }
@@ -171,7 +186,9 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Returns the bytes that each of the first `count` messages of `run` takes from the window,
   /// besides its body.
   std::uint64_t overhead_of(const MessageRun& run, std::uint32_t count) const;
-  void release(std::uint64_t bytes);
+  /// Returns true if the router has memory for one message that takes `bytes` of the window.
+  bool fits_budget(std::uint64_t bytes) const;
+  void release(std::uint64_t bytes, std::uint64_t lent_bytes);
 
   const PeerId peer_;
   const std::uint64_t number_;
@@ -206,6 +223,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::shared_ptr<LinkBudget> budget_;
   LinkBudget::Session* budget_session_ = nullptr;
   std::uint64_t session_ = 0;
+  std::uint64_t awaited_bytes_ = 0;  // of the message that `budget_` has last refused
   bool waits_for_room_ = false;
   std::list<Consumer*>::iterator wait_position_{};
   Queue* in_line_of_ = nullptr;

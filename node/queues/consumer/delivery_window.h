@@ -16,27 +16,31 @@ class DeliveryWindow {
   struct Sent {
     std::uint64_t last_number;
     std::uint64_t bytes;
+    std::uint64_t lent_bytes;  // a part of `bytes`; see LinkBudget::add()
   };
 
   /// Counts a batch of deliveries as in flight. `last_number` is the batch's last delivery tag.
-  void add(std::uint64_t last_number, std::uint64_t bytes) {
-    in_flight_.push_back({last_number, bytes});
+  void add(std::uint64_t last_number, std::uint64_t bytes, std::uint64_t lent_bytes = 0) {
+    in_flight_.push_back({last_number, bytes, lent_bytes});
     bytes_ += bytes;
+    lent_bytes_ += lent_bytes;
   }
   /// Records that the client has received the deliveries up to tag `number`. A partly received
   /// batch still counts as in flight in full.
   void received(std::uint64_t number) {
     while (!in_flight_.empty() && in_flight_.front().last_number <= number) {
       bytes_ -= in_flight_.front().bytes;
+      lent_bytes_ -= in_flight_.front().lent_bytes;
       period_bytes_ += in_flight_.front().bytes;
       in_flight_.pop_front();
     }
   }
   void clear() {
     in_flight_.clear();
-    bytes_ = 0;
+    bytes_ = lent_bytes_ = 0;
   }
   std::uint64_t bytes() const { return bytes_; }
+  std::uint64_t lent_bytes() const { return lent_bytes_; }
   const std::deque<Sent>& in_flight() const { return in_flight_; }
 
   /// Returns the highest tag that the client may have seen without reporting it yet, or UINT64_MAX
@@ -67,6 +71,7 @@ class DeliveryWindow {
 
   std::deque<Sent> in_flight_;
   std::uint64_t bytes_ = 0;
+  std::uint64_t lent_bytes_ = 0;
   // The client's rate is measured over periods of at least a second.
   TimePoint period_start_{};
   std::uint64_t period_bytes_ = 0;

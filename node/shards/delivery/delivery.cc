@@ -140,8 +140,7 @@ bool Delivery::serve_slice(Queue& queue, const Queue::Turn& turn) {
   LaneMessages::Next next = shards_.of(lane).settler.next(lane, slice_limit(turn));
   if (next.wait == LaneMessages::Wait::kWatermark) shards_.of(lane).leader.propose_watermark(lane);
   if (next.wait != LaneMessages::Wait::kNothing) return false;
-  const std::uint64_t room = kQueueBytes - queue_bytes_;
-  next.run.count = std::max(1u, messages_within(next.run, next.run.count, room));
+  next.run.count = deliverable_count(next.run, kQueueBytes - queue_bytes_);
   const std::uint32_t admitted = consumer.admits(next.run);
   if (admitted > 0) {
     queue.count_turn(lane, admitted);
@@ -185,10 +184,9 @@ void Delivery::add_to_frames(const LaneMessages& messages, Consumer& consumer, M
   Open& open = frame_of(consumer);
   const std::uint64_t limit = consumer.frame_bytes(clock_.now);
   const std::uint64_t header_bytes = run.batch->serialized().size() / run.batch->count();
-  // A large body gets a delivery of its own, because joining it with others would copy it.
-  const bool is_large = run.body_bytes() >= kMinSharedBytes * run.count ||
-                        open.frame.body_bytes() >= kMinSharedBytes * open.frame.count();
-  if (is_large && !open.frame.empty()) send_frame(open, /*continues=*/true);
+  const bool is_large = starts_large(run);
+  if (!open.frame.empty() && (is_large || open.is_large)) send_frame(open, /*continues=*/true);
+  open.is_large = is_large;
   while (true) {
     const std::uint64_t room = limit - std::min(limit, open.bytes);
     const std::uint32_t count =
@@ -225,6 +223,10 @@ void Delivery::send_frame(Open& open, bool continues) {
   if (consumer.may_withhold()) {
     const bool is_blocked = !consumer.has_credit() && consumer.queue()->ready() > 0;
     built.delivery.set_has_backlog(continues || is_blocked);
+  }
+  if (open.is_large) {
+    built.delivery.set_loan(consumer.budget()->lend(consumer.queue()->messages.totals().vhost,
+                                                    built.delivery.body_bytes()));
   }
   output_.deliver(consumer.peer(), std::move(built.delivery), std::move(built.bodies));
   open.bytes = 0;
@@ -305,7 +307,7 @@ Step Delivery::serve_reader(Queue& stream, Consumer& consumer, std::uint64_t lim
     queue_messages_ += filtered;
     if (run.count == 0 && filtered == 0) return Step::kDone;
     if (run.count == 0) continue;
-    run.count = std::max(1u, messages_within(run, run.count, kQueueBytes - queue_bytes_));
+    run.count = deliverable_count(run, kQueueBytes - queue_bytes_);
     const std::uint32_t admitted = consumer.admits(run);
     if (admitted > 0) {
       add_to_frames(stream.messages, consumer, run.part(0, admitted));

@@ -48,6 +48,7 @@ class Delivery {
     Consumer* consumer = nullptr;
     DeliveryFrame frame;
     std::uint64_t bytes = 0;  // estimated size of the frame, including headers
+    bool is_large = false;    // see starts_large()
   };
 
   /// Serves one queue. Returns kRetryLater if more could be delivered immediately.

@@ -32,7 +32,7 @@ Consumer* GroupReader::recipient_of(const Lane& lane, MessageGroups::Key key, Co
 void GroupReader::admit(Next& next, std::uint64_t room, Mode mode) {
   MessageRun& run = next.next.run;
   if (mode == Mode::kGet) return;
-  run.count = std::max(1u, messages_within(run, run.count, room));
+  run.count = deliverable_count(run, room);
   const std::uint32_t admitted = next.recipient->admits(run);
   next.cut = admitted < run.count;
   run.count = admitted;

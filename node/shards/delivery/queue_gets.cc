@@ -66,6 +66,7 @@ Step QueueGets::serve(Queue& queue) {
         shards_.of(lane).leader.propose_watermark(lane);
       if (next.wait != LaneMessages::Wait::kNothing && next.wait != LaneMessages::Wait::kEmpty)
         return Step::kRetryLater;
+      if (next.run.count > 0 && must_wait(get.peer, queue, next.run)) return Step::kRetryLater;
       queue.count_turn(lane, next.run.count);
       rates_.charge(queue, next.run.count, get.peer);
       deliver(get, *consumer, lane, next.run);
@@ -75,6 +76,20 @@ Step QueueGets::serve(Queue& queue) {
   }
   queue.drop_readers_if_unused();
   return Step::kDone;
+}
+
+bool QueueGets::must_wait(PeerId peer, const Queue& queue, const MessageRun& run) {
+  if (!starts_large(run) || subscriptions_.find_budget(peer)->has_headroom(
+                                queue.messages.totals().vhost, run.body_bytes()))
+    return false;
+  blocked_.insert(queue.messages.id());
+  return true;
+}
+
+void QueueGets::on_tick() {
+  for (const QueueId id : std::exchange(blocked_, {})) {
+    if (Queue* queue = queues_.find_queue(id)) queues_.wake(*queue);
+  }
 }
 
 LaneMessages::Next QueueGets::next(Lane& lane, Consumer& consumer) {
@@ -95,6 +110,10 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
     frame.add(number, messages, run);
     if (!get.no_ack && lane.groups) frame.add_keys(*lane.queue_settings().key_source, run);
     DeliveryFrame::Built built = frame.take(consumer);
+    if (starts_large(run)) {
+      built.delivery.set_loan(
+          subscriptions_.find_budget(get.peer)->lend(messages.totals().vhost, run.body_bytes()));
+    }
     *reply.mutable_delivery() = std::move(built.delivery);
     bodies = std::move(built.bodies);
     queues_.activity().count_delivered(lane, run, clock_.now);

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <set>
+
 #include "common/base/step.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/queue_table.h"
@@ -32,13 +34,17 @@ class QueueGets {
 
   void on_get(PeerId peer, std::uint64_t request_id, Queue& queue, const v1::QueueGet& get);
   /// Replies to as many pending gets as possible. Returns kRetryLater if delivery must first wait
-  /// for a disk read, a log commit or a requeue in progress.
+  /// for a disk read, a log commit, a requeue in progress or a router's memory.
   Step serve(Queue& queue);
+  /// Retries the gets that wait for a router's memory.
+  void on_tick();
   /// Fails the pending gets of a queue that is being deleted.
   void end_gets_of(Queue& queue);
 
  private:
   LaneMessages::Next next(Lane& lane, Consumer& consumer);
+  /// Returns true if the router has no memory for the message. on_tick() then wakes the queue.
+  bool must_wait(PeerId peer, const Queue& queue, const MessageRun& run);
   void deliver(const WaitingGet& get, Consumer& consumer, Lane& lane, const MessageRun& run);
   void fail(PeerId peer, std::uint64_t request_id, v1::Error error);
 
@@ -51,6 +57,7 @@ class QueueGets {
   PeerOutput& output_;
   const LoopTime& clock_;
   GroupReader group_reader_;
+  std::set<QueueId> blocked_;
 };
 
 }  // namespace segue::node

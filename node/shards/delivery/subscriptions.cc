@@ -296,7 +296,7 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
   consumer->subscribe(queue, terms);
   if (queue.settings.kind.is_stream()) consumer->read_stream(open_cursor(queue, terms.stream()));
   if (terms.exclusive()) exclusively_consumed_.insert(queue.settings.public_id);
-  consumer->attach_budget(of.budget, terms.session());
+  consumer->attach_budget(of.budget, terms.session(), queue.messages.totals().vhost);
   QueueReaders& readers = queues_.make_readers(queue);
   readers.add(*consumer);
   if (terms.displace()) {
@@ -355,6 +355,23 @@ void Subscriptions::after_change(Consumer& consumer) {
 
 void Subscriptions::limit_deliveries(PeerId peer, std::uint64_t bytes) {
   peer_of(peer).budget->resize(std::min(bytes, limits_.peer_delivery_bytes), limits_.peer_sessions);
+}
+
+LinkBudget* Subscriptions::find_budget(PeerId peer) {
+  const auto found = peers_.find(peer);
+  return found == peers_.end() ? nullptr : found->second.budget.get();
+}
+
+void Subscriptions::report_congestion() {
+  if (clock_.now < next_congestion_report_) return;
+  next_congestion_report_ = clock_.now + std::chrono::seconds(1);
+  for (auto& [id, peer] : peers_) {
+    for (const std::string& vhost : peer.budget->take_congested_vhosts()) {
+      v1::ConsumerEvent event;
+      event.set_congested_vhost(vhost);
+      output_.consumer_event(id, std::move(event));
+    }
+  }
 }
 
 void Subscriptions::set_peer_sessions(std::uint64_t sessions) {
@@ -441,6 +458,7 @@ void Subscriptions::restart_deadlines(Consumer& consumer) {
 void Subscriptions::on_tick() {
   end_waits();
   expire_kept_keys();
+  report_congestion();
   if (!retimed_.empty()) {
     for (const auto& [id, peer] : peers_) {
       for (const auto& [number, consumer] : peer.consumers) restart_deadlines(*consumer);

@@ -74,6 +74,10 @@ class Subscriptions {
   void keep_keys(Consumer& consumer, const KeptKeys::Keys& keys);
   /// Sets the limit on delivery bytes in flight to a peer, up to `peer_delivery_bytes`.
   void limit_deliveries(PeerId peer, std::uint64_t bytes);
+  /// See LinkBudget::enable_loans().
+  void enable_loans(PeerId peer) { peer_of(peer).budget->enable_loans(); }
+  /// Returns null for a peer that is unknown or lost.
+  LinkBudget* find_budget(PeerId peer);
   /// Changes Limits::peer_sessions.
   void set_peer_sessions(std::uint64_t sessions);
   void on_peer_lost(PeerId peer);
@@ -222,6 +226,8 @@ class Subscriptions {
   Lane* begin_requeue(QueueId queue, PausedQueues& queues);
   /// Returns why exclusivity forbids the subscription, or an empty string if it is allowed.
   static std::string refusal_of(const Queue& queue, const v1::Subscribe& terms);
+  /// Sends ConsumerEvent.congested_vhost.
+  void report_congestion();
   void forget(Consumer& consumer);
   void restart_deadlines(Consumer& consumer);
   /// Adds the deliveries up to `number` to the statistics, unless they were counted when sent.
@@ -255,6 +261,7 @@ class Subscriptions {
   std::set<QueueId> exclusively_consumed_;
   std::vector<AbsentOwner> absent_owners_;
   std::uint64_t last_placeholder_ = 0;
+  TimePoint next_congestion_report_{};
 };
 
 }  // namespace segue::node

@@ -80,7 +80,8 @@ struct DiskBackedParts {
                 clock,
                 unflushed,
                 options.first_dead_number,
-                options.ack_delay},
+                options.ack_delay,
+                options.qos0_queue_bytes},
         damage(disk, queues, shards),
         read_ahead(damage, queues, shards, memory, log),
         streams(damage, queues, memory, clock, log),
@@ -93,7 +94,8 @@ struct DiskBackedParts {
                       shards, output, auto_delete, unused, rates, tasks, memory, clock, log),
         settles(queues, shards, subscriptions, output),
         gets(queues, shards, subscriptions, read_ahead, unused, rates, output, clock),
-        browse(damage, queues, output, clock),
+        key_browse(damage, queues, subscriptions, memory, output, clock),
+        browse(damage, queues, key_browse, output, clock),
         census(disk, damage, queues, shards, subscriptions, clock),
         indexer(disk, damage, queues, shards, clock, log),
         collection(disk, queues, shards, checkpointer),
@@ -129,6 +131,7 @@ struct DiskBackedParts {
   Subscriptions subscriptions;
   SettleHandler settles;
   QueueGets gets;
+  KeyBrowse key_browse;
   QueueBrowse browse;
   KeyCensus census;
   LastValueIndexer indexer;
@@ -563,6 +566,11 @@ void MemoryDataCenter::on_consumers_resumed(PeerId peer,
   parts_->open().traffic.on_resumed(peer, pending_shards);
 }
 
+void MemoryDataCenter::on_loan_returned(PeerId peer, std::uint64_t loan) {
+  if (LinkBudget* const budget = parts_->open().subscriptions.find_budget(peer))
+    budget->end_loan(loan);
+}
+
 void MemoryDataCenter::on_settle(PeerId peer, const v1::PeerSettle& settle) {
   if (parts_->open().traffic.admits(peer, settle)) parts_->open().settles.on_settle(peer, settle);
 }
@@ -580,6 +588,7 @@ void MemoryDataCenter::on_peer_held(PeerId peer, bool held) {
 
 void MemoryDataCenter::on_peer_up(PeerId peer, const PeerIdentity& identity) {
   if (identity.kind == v1::PEER_KIND_ROUTER) parts_->router_clocks.on_router_up(peer, identity.id);
+  if (identity.returns_loans) parts_->open().subscriptions.enable_loans(peer);
   parts_->open().traffic.on_peer_up(peer, identity);
 }
 
@@ -622,6 +631,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   open.subscriptions.on_tick();
   open.rates.on_tick();
   open.delivery.on_tick();
+  open.gets.on_tick();
   open.census.on_tick();
   open.indexer.on_tick();
   open.length.on_tick(now);
@@ -655,6 +665,7 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   for (const auto& [peer, request, end] : open.indexer.end_iteration()) {
     if (open.traffic.admits(peer, request)) open.requests.on_request(peer, request);
   }
+  open.key_browse.end_iteration();
   open.delivery.end_iteration();
   // Enforce TTLs and length limits only once the catalog is up to date. Stale settings could drop
   // messages that should be kept.
@@ -685,8 +696,8 @@ bool MemoryDataCenter::has_pending_work() const {
          open.subscriptions.has_pending_work() || open.tasks.has_pending_work() ||
          open.delays.has_pending_work() || open.dead_letters.has_pending_work() ||
          open.census.has_pending_work() || !parts_->queues.discarded_backoffs().empty() ||
-         open.indexer.has_pending_work() || open.roles.has_pending_work() ||
-         parts_->next_timer_in() == Duration::zero();
+         open.indexer.has_pending_work() || open.key_browse.has_pending_work() ||
+         open.roles.has_pending_work() || parts_->next_timer_in() == Duration::zero();
 }
 
 std::optional<Duration> MemoryDataCenter::next_timer_in() const {
@@ -739,6 +750,7 @@ v1::NodeState MemoryDataCenter::state() const {
   state.set_publish_limit_bytes_per_second(disk.gc.publish_limit_bytes_per_second);
   state.set_quarantined(disk.quarantined);
   state.set_queues(parts.queues.size());
+  state.set_vhosts_out_of_keys(parts.queues.count_out_of_keys(parts.memory.shares()));
   for (const auto& [id, shard] : parts.with_disk->shards.all()) {
     state.set_cluster_time(
         std::max(state.cluster_time(), shard->state.producers().newest_fence_epoch()));

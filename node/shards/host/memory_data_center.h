@@ -67,6 +67,7 @@ class MemoryDataCenter {
     std::uint64_t first_dead_number = 1;
     /// See ShardContext.
     Duration ack_delay{};
+    std::uint64_t qos0_queue_bytes = UINT64_MAX;
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
 
     /// Returns how many bytes the WAL may grow before a checkpoint starts.
@@ -150,6 +151,8 @@ class MemoryDataCenter {
   /// Changes Options::routers. Requires at least one.
   void expect_routers(std::size_t routers);
   void on_settle(PeerId peer, const v1::PeerSettle& settle);
+  /// See v1::NodeDelivery.loan.
+  void on_loan_returned(PeerId peer, std::uint64_t loan);
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
   /// Records who the peer is, so that its consumers can move between nodes.
   void on_peer_up(PeerId peer, const PeerIdentity& identity);

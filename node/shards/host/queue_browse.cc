@@ -16,10 +16,7 @@ constexpr std::uint64_t kDefaultPageBytes = 1u << 20;
 constexpr std::uint64_t kMaxPageBytes = 8u << 20;
 /// Each message counts this many bytes toward the page size limit, on top of its header and body.
 constexpr std::uint64_t kPageBytesPerMessage = 64;
-/// A browse position identifies a message in a queue. The high 16 bits select the lane: first
-/// the priorities from the highest down, and then the fair lanes. The low 48 bits hold the
-/// sequence.
-constexpr int kLanesShift = 48;
+constexpr int kLanesShift = BrowsePage::kLanesShift;
 constexpr std::uint64_t kSequenceMask = (std::uint64_t{1} << kLanesShift) - 1;
 
 /// Returns the messages for one page. Takes messages from the front of `runs` until their total
@@ -76,10 +73,10 @@ void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const Queue& 
             Sequence{browse.after() & kSequenceMask},
             std::min(wanted, kMaxPageBytes),
             generation};
-  if (browse.keys_case() != v1::Browse::KEYS_NOT_SET) return browse_keys(page, queue, browse);
+  if (browse.keys_case() != v1::Browse::KEYS_NOT_SET) return by_key_.on_browse(page, queue, browse);
   if (browse.delayed()) {
     page.delayed = true;
-    if (queue.delay_lane == nullptr) return send(page, {}, browse.after(), false);
+    if (queue.delay_lane == nullptr) return replies_.send(page, {}, browse.after(), false);
     page.queue = queue.delay_lane->messages.id();
     return read(page, *queue.delay_lane);
   }
@@ -96,58 +93,7 @@ void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const Queue& 
     if (const Lane* lane = queues_.find(page.queue)) return read(page, *lane);
     page.after = Sequence{0};
   }
-  send(page, {}, browse.after(), false);
-}
-
-void QueueBrowse::browse_keys(Page page, const Queue& queue, const v1::Browse& browse) {
-  const auto refuse = [&](std::string_view obstacle) {
-    fail(page, Status(Code::kPreconditionFailed, fmt::format("cannot browse queue {} by key: {}",
-                                                             queue.display_name(), obstacle)));
-  };
-  if (!queue.last_values) return refuse("it was not declared with 'x-last-value'");
-  if (browse.delayed()) return refuse("delayed messages are not indexed");
-  if (std::max({browse.key().size(), browse.key_pattern().size(), browse.after_key().size()}) >
-      LastValueIndex::kMaxKeyBytes)
-    return refuse("a key or pattern may have at most 255 bytes");
-  LastValueIndex::Matches matches =
-      browse.has_key()
-          ? LastValueIndex::Matches{{browse.key()}, browse.key(), false}
-          : queue.last_values->match(browse.key_pattern(), browse.after_key(), page.max_bytes);
-  page.through_key = matches.through;
-  fetch(std::make_shared<KeyedPage>(KeyedPage{std::move(page), std::move(matches)}));
-}
-
-void QueueBrowse::fetch(const std::shared_ptr<KeyedPage>& keyed) {
-  Page& page = keyed->page;
-  const Lane* const lane = queues_.find(page.queue);
-  if (lane == nullptr) return fail(page, Status(Code::kNotFound, "the queue was deleted"));
-  if (!lane->last_values || lane->awaits_index())
-    keyed->failure = Status(Code::kShardUnavailable, "the queue's shard has restarted; try again");
-  if (!keyed->failure.is_ok()) return fail(page, keyed->failure);
-  std::vector<MessageRun> runs;
-  std::size_t existing = 0;
-  for (const std::string& key : keyed->matches.keys) {
-    // Look the key up again after each read, because a newer message may have arrived meanwhile.
-    const LastValueIndex::Value* const newest = lane->last_values->find(key);
-    if (newest == nullptr) continue;
-    ++existing;
-    const Sequence at = newest->sequence;
-    const auto [entry, is_new] = keyed->fetched.try_emplace(
-        at, lane->messages.window().find_in_memory({at.value, at.value}));
-    if (entry->second) runs.push_back(*entry->second);
-    if (entry->second || !is_new) continue;
-    ++keyed->reads;
-    damage_.load(page.queue, at, at, page.max_bytes,
-                 [this, keyed, at](const Result<storage::LoadedMessages>& result) {
-                   if (!result.is_ok()) keyed->failure = result.status();
-                   if (result.is_ok() && !result->runs.empty())
-                     keyed->fetched[at] = result->runs[0];
-                   if (--keyed->reads == 0) fetch(keyed);
-                 });
-  }
-  if (keyed->reads > 0) return;
-  page.corrupt = existing - runs.size();
-  send(page, lane->messages.expiry().without_expired(runs, clock_.wall_ms), 0, keyed->matches.more);
+  replies_.send(page, {}, browse.after(), false);
 }
 
 void QueueBrowse::read(const Page& page, const Lane& lane) {
@@ -162,8 +108,8 @@ void QueueBrowse::read(const Page& page, const Lane& lane) {
 void QueueBrowse::loaded(Page page, Sequence wanted,
                          const Result<storage::LoadedMessages>& result) {
   const Lane* const lane = queues_.find_any(page.queue);
-  if (lane == nullptr) return fail(page, Status(Code::kNotFound, "the queue was deleted"));
-  if (!result.is_ok()) return fail(page, result.status());
+  if (lane == nullptr) return replies_.fail(page, Status(Code::kNotFound, "the queue was deleted"));
+  if (!result.is_ok()) return replies_.fail(page, result.status());
   const Sequence through = std::min(result->scanned_through, wanted);
   const auto runs = visible_runs(*lane, result->runs, clock_.wall_ms);
   if (!runs.empty()) return finish_page(page, runs, through, lane->messages, result->corrupt);
@@ -171,7 +117,7 @@ void QueueBrowse::loaded(Page page, Sequence wanted,
   // This read found no messages to show, so another read follows. Fail if the position did not
   // advance, because the same read would repeat forever.
   if (through <= page.after) {
-    return fail(
+    return replies_.fail(
         page,
         Status(
             Code::kInternalError,
@@ -208,48 +154,7 @@ void QueueBrowse::finish_page(Page page, const std::vector<MessageRun>& runs, Se
   const std::uint64_t position = kept.empty() && page.more_lanes && !more_here
                                      ? (page.lanes_before + 1) << kLanesShift
                                      : page.lanes_before << kLanesShift | through.value;
-  send(page, kept, position, more_here || page.more_lanes);
-}
-
-void QueueBrowse::send(const Page& page, const std::vector<MessageRun>& runs, std::uint64_t through,
-                       bool more) {
-  v1::QueueReply reply;
-  reply.set_request_id(page.request_id);
-  v1::BrowseOk& browsed = *reply.mutable_browse();
-  browsed.set_through(through);
-  browsed.set_through_key(page.through_key);
-  browsed.set_more(more);
-  browsed.set_corrupt(page.corrupt);
-  browsed.set_lane(page.queue.value);
-  browsed.set_generation(page.generation);
-  std::vector<SharedBytes> bodies;
-  if (!runs.empty()) {
-    MessageBatchBuilder builder(MessageBatchBuilder::Reader::kConsumer);
-    for (const MessageRun& run : runs) {
-      builder.add(run.batch, run.begin, run.count);
-      const std::uint64_t lanes = page.lanes_before << kLanesShift;
-      v1::Range& positions = *browsed.add_positions();
-      positions.set_first(lanes | run.first.value);
-      positions.set_last(lanes | run.last().value);
-      for (std::uint32_t i = 0; page.delayed && i < run.count; ++i) {
-        browsed.add_due_ms(run.batch->due(run.begin + i, run.arrived_ms));
-      }
-    }
-    MessageBatchBuilder::Built built = builder.take();
-    reply.mutable_delivery()->set_batch(std::move(built.batch));
-    reply.mutable_delivery()->set_body_bytes(built.body_bytes);
-    bodies = std::move(built.bodies);
-  }
-  output_.queue_reply(page.peer, std::move(reply), std::move(bodies));
-}
-
-void QueueBrowse::fail(const Page& page, const Status& status) {
-  v1::QueueReply reply;
-  // A queue that vanished during the read may only have moved, so the router must ask again.
-  reply.set_not_leader(status.code() == Code::kNotFound && queues_.find(page.queue) == nullptr);
-  reply.set_request_id(page.request_id);
-  *reply.mutable_error() = status_error(status, std::to_string(page.queue.value));
-  output_.queue_reply(page.peer, std::move(reply), {});
+  replies_.send(page, kept, position, more_here || page.more_lanes);
 }
 
 }  // namespace segue::node

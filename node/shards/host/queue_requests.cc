@@ -237,7 +237,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       if (request.status().declared()) unused_.touch(*queue);
       reply.set_deleting(queue->deleting);
       if (request.status().skip_idle() && queue->ready() + queue->unacked() == 0 &&
-          queue->traffic->rate(Flow::kRedelivered, clock_.now) == 0)
+          !queue->last_values && queue->traffic->rate(Flow::kRedelivered, clock_.now) == 0)
         break;
       describe(*queue, *reply.mutable_queue());
       if (const std::string& after = request.status().readers_after();
@@ -588,6 +588,7 @@ void QueueRequests::describe(const Queue& queue, v1::QueueDescription& descripti
     description.set_dedupe_bytes(queue.dedupe->bytes());
   }
   description.set_paused(queue.settings.paused);
+  description.set_keys_full(queue.last_values && queue.last_values->is_full());
   description.set_recent_gets(clock_.now.time_since_epoch() <
                               std::chrono::seconds(queue.recent_get_until));
   if (queue.settings.kind.is_stream()) describe_stream(queue, disk_, *description.mutable_stream());

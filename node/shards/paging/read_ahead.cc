@@ -31,7 +31,7 @@ void ReadAhead::consider(Lane& lane) {
   const std::uint64_t wanted = window();
   const auto plan = lane.messages.plan_load(wanted);
   if (!plan) return;
-  if (loads_ >= kMaxLoads) {
+  if (is_busy()) {
     waiting_.push_back(lane.messages.id());
     return;
   }
@@ -41,13 +41,33 @@ void ReadAhead::consider(Lane& lane) {
     return;
   }
   lane.messages.window().set_loading(true);
+  const std::uint64_t message_bytes = lane.messages.mean_ready_bytes();
   ++loads_;
+  loading_message_bytes_ += message_bytes;
   queues_.note_memory(lane);
   const std::uint64_t bytes =
       low_memory ? kMinWindow : std::clamp(wanted / 2, kMinWindow, kMaxLoad);
   damage_.load(lane.messages.id(), plan->from, plan->through, bytes,
-               [this, id = lane.messages.id(), plan = *plan](
-                   const Result<storage::LoadedMessages>& result) { finished(id, plan, result); });
+               [this, id = lane.messages.id(), plan = *plan,
+                message_bytes](const Result<storage::LoadedMessages>& result) {
+                 --loads_;
+                 loading_message_bytes_ -= message_bytes;
+                 finished(id, plan, result);
+                 start_waiting();
+               });
+}
+
+// A read returns at least one message, however small its limit is.
+bool ReadAhead::is_busy() const {
+  return loads_ >= kMaxLoads || loading_message_bytes_ > memory_.shares().read_ahead_bytes();
+}
+
+void ReadAhead::start_waiting() {
+  while (!waiting_.empty() && !is_busy()) {
+    Lane* const lane = queues_.find(waiting_.front());
+    waiting_.pop_front();
+    if (lane != nullptr) consider(*lane);
+  }
 }
 
 // Allows one read at a time while memory is low, to avoid a deadlock. If the disk is full too, only
@@ -58,10 +78,6 @@ bool ReadAhead::may_read_on_low_memory(const Lane& lane) const {
 
 void ReadAhead::finished(QueueId id, const LaneMessages::LoadPlan& plan,
                          const Result<storage::LoadedMessages>& result) {
-  --loads_;
-  for (const QueueId waiting : std::exchange(waiting_, {})) {
-    if (Lane* lane = queues_.find(waiting)) consider(*lane);
-  }
   Lane* lane = queues_.find(id);
   if (lane == nullptr) {
     if (Lane* hidden = queues_.find_any(id)) hidden->messages.window().set_loading(false);
@@ -80,7 +96,8 @@ void ReadAhead::finished(QueueId id, const LaneMessages::LoadPlan& plan,
   const auto lost = lane->messages.finish_load(plan, memory_.tracked(*result));
   if (!lost.empty()) discard_unreadable(*lane, lost, result->not_quarantined);
   queues_.wake(*lane);
-  if (lane->has_waiting_readers()) consider(*lane);
+  // Other queues that wait for a read come first.
+  if (lane->has_waiting_readers()) waiting_.push_back(id);
 }
 
 void ReadAhead::discard_unreadable(Lane& lane, const std::vector<NumberRange>& lost,

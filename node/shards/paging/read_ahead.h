@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <set>
 #include <vector>
@@ -35,6 +36,9 @@ class ReadAhead {
   void on_tick();
 
  private:
+  /// Returns true if the number or the size of the reads in flight allows no further one.
+  bool is_busy() const;
+  void start_waiting();
   /// Returns true if the queue may read from disk although memory is low. The read is allowed only
   /// if the queue's next message is not in memory and no other read is in flight.
   bool may_read_on_low_memory(const Lane& lane) const;
@@ -52,10 +56,11 @@ class ReadAhead {
   ShardTable& shards_;
   MemoryBudget& memory_;
   Logger& log_;
-  std::uint64_t loads_ = 0;       // reads in flight
-  std::vector<QueueId> waiting_;  // queues blocked by the limit on concurrent reads
-  std::set<QueueId> deferred_;    // queues blocked by low memory
-  QueueId last_visited_;          // the deferred queue retried last; the next retry starts after it
+  std::uint64_t loads_ = 0;                  // reads in flight
+  std::uint64_t loading_message_bytes_ = 0;  // a typical message of each of these reads
+  std::deque<QueueId> waiting_;              // queues blocked by is_busy()
+  std::set<QueueId> deferred_;               // queues blocked by low memory
+  QueueId last_visited_;  // the deferred queue retried last; the next retry starts after it
   struct Failed {
     std::uint32_t times = 0;  // number of consecutive failed reads
     std::uint32_t ticks = 0;  // ticks until the next retry

@@ -16,6 +16,7 @@ namespace {
 
 // The usual size of a delivery's frames, without its properties and body.
 constexpr std::size_t kDeliveryFrameBytes = 128;
+constexpr std::size_t kWorkPerHeaderByte = 4;
 // Beyond this much unwritten output, direct replies wait in their queue.
 constexpr std::uint64_t kMaxOutputForReply = 256 << 10;
 
@@ -157,6 +158,9 @@ void Consumers::write(const DeliveredBatch& delivery) {
   const std::uint64_t start = output.offset();
   output.reserve(copied_body_bytes(messages) + messages.serialized().size() +
                  count * kDeliveryFrameBytes);
+  // Only the conversion of large headers takes longer than writing the messages.
+  if (messages.overhead_per_message() > MessageBatch::kSmallHeaderBytes)
+    context_.spend(kWorkPerHeaderByte * messages.serialized().size());
   for (std::uint32_t message = 0; message < count; ++message) {
     const auto header = context_.services.deliveries.convert(
         messages.header(message), context_.vhost,

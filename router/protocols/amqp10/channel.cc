@@ -29,12 +29,16 @@ Channel::Channel(Context& context, std::uint16_t number, std::uint32_t next_inco
 void Channel::on_flow(std::uint32_t client_next_incoming_id, std::uint32_t client_window) {
   const std::uint32_t in_transit = next_outgoing_id_ - client_next_incoming_id;
   client_window_ = client_window - std::min(client_window, in_transit);
-  if (rest_.empty()) return;
-  Payload payload{std::string_view(rest_).substr(rest_written_)};
-  rest_written_ = rest_.size() - write_frames(rest_handle_, 0, false, payload);
-  if (rest_written_ < rest_.size()) return;
-  std::string().swap(rest_);  // an assignment would keep the memory
-  context_.runnable.push(static_cast<LinkId>(number_ << 8 | rest_handle_));
+  if (rest_ == nullptr || write_frames(rest_->handle, 0, false, rest_->unwritten) > 0) return;
+  context_.runnable.push(static_cast<LinkId>(number_ << 8 | rest_->handle));
+  rest_.reset();
+}
+
+std::uint64_t Channel::memory_bytes() const {
+  std::uint64_t bytes = tags.memory_bytes();
+  if (rest_ == nullptr) return bytes;
+  for (const SharedBytes& part : rest_->parts) bytes += part.is_charged() ? 0 : part.size();
+  return bytes;
 }
 
 void Channel::write_flow(const std::optional<LinkState>& link) {
@@ -58,11 +62,17 @@ void Channel::write_outcome(std::uint32_t first, std::uint32_t last, Descriptor 
 
 void Channel::write_message(std::uint32_t handle, std::uint64_t tag, bool settled,
                             Payload payload) {
-  SEGUE_CHECK(is_open() && rest_.empty());
-  if (write_frames(handle, tag, settled, payload) == 0) return;
-  for (const BodyView& part : payload) rest_ += part.view();
-  rest_written_ = 0;
-  rest_handle_ = handle;
+  SEGUE_CHECK(is_open() && rest_ == nullptr);
+  Payload unwritten = payload;
+  if (write_frames(handle, tag, settled, unwritten) == 0) return;
+  rest_ = std::make_unique<Rest>();
+  rest_->handle = handle;
+  for (std::size_t i = 0; i < payload.size(); ++i) {
+    // Keep the whole part, because the rest of a large body may be too small to be shared.
+    rest_->parts[i] = payload[i].keep();
+    rest_->unwritten[i] = BodyView(rest_->parts[i]);
+    rest_->unwritten[i].take_prefix(payload[i].size() - unwritten[i].size());
+  }
 }
 
 std::size_t Channel::write_frames(std::uint32_t handle, std::uint64_t tag, bool settled,

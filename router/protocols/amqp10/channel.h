@@ -2,6 +2,7 @@
 
 #include <array>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 
@@ -51,13 +52,16 @@ class Channel {
   /// client's window. Requires is_open().
   void write_message(std::uint32_t handle, std::uint64_t tag, bool settled, Payload payload);
   /// Returns true if a part of the link's last message waits for the client's window.
-  bool is_sending(std::uint32_t handle) const { return !rest_.empty() && rest_handle_ == handle; }
+  bool is_sending(std::uint32_t handle) const {
+    return rest_ != nullptr && rest_->handle == handle;
+  }
   /// Drops that part, because the link is being detached.
   void abandon(std::uint32_t handle) {
-    if (is_sending(handle)) std::string().swap(rest_);
+    if (is_sending(handle)) rest_.reset();
   }
 
-  std::uint64_t memory_bytes() const { return tags.memory_bytes() + rest_.capacity(); }
+  /// Leaves out Session::shared_bytes().
+  std::uint64_t memory_bytes() const;
 
   /// The unsettled deliveries to the client.
   DeliveryTags tags;
@@ -66,6 +70,13 @@ class Channel {
   std::optional<Status> failure;
 
  private:
+  /// An unfinished message.
+  struct Rest {
+    std::uint32_t handle = 0;
+    std::array<SharedBytes, 3> parts;
+    Payload unwritten;  // refers to `parts`
+  };
+
   /// Writes frames while the window allows, and removes their bytes from `payload`. The first one
   /// starts a delivery, unless `tag` is 0. Returns the number of bytes left.
   std::size_t write_frames(std::uint32_t handle, std::uint64_t tag, bool settled, Payload& payload);
@@ -75,9 +86,7 @@ class Channel {
   std::uint32_t next_incoming_id_;
   std::uint32_t next_outgoing_id_ = 0;
   std::uint32_t client_window_;  // the transfers that may still be sent
-  std::string rest_;             // of an unfinished message
-  std::size_t rest_written_ = 0;
-  std::uint32_t rest_handle_ = 0;
+  std::unique_ptr<Rest> rest_;
 };
 
 }  // namespace segue::router::amqp10

@@ -138,7 +138,7 @@ Violation Connection::on_connect(const Packet& packet) {
   context_.output.configure(connect);
   if (malformed) return malformed;
   const MqttConfig& config = context_.services.config.mqtt;
-  if (connect.will) will_ = std::make_unique<Will>(*connect.will, config.exchange);
+  if (connect.will) connect_body_ = packet.body;
   Client& client = context_.client;
   if (Violation violation = read_client(connect, config, client, terms_)) return violation;
   if (terms_.has_assigned_id) client.id = unique_name();
@@ -173,6 +173,7 @@ void Connection::claim_client_id() {
   if (context_.socket.input().unread().empty() && context_.socket.peer_has_closed()) return;
   if (const Status accepting = context_.services.core.check_accepting(); !accepting)
     return context_.fail({Reason::kServerUnavailable, accepting.message()});
+  if (!connect_body_.empty()) read_will();
   Services& services = context_.services;
   std::uint64_t epoch = services.fences.clock().next();
   // A CONNECT that has waited through a pause of this router is older than those that the other
@@ -186,6 +187,16 @@ void Connection::claim_client_id() {
   stage_ = terms_.has_assigned_id ? Stage::kAwaitingPredecessor : Stage::kAwaitingRouters;
   takeover_deadline_ = services.time.now + kTakeoverWait;
   client_ids_.claim(*this);
+}
+
+void Connection::read_will() {
+  constexpr std::size_t kWorkPerProperty = 150;
+  const std::string body = std::exchange(connect_body_, {});
+  Connect connect;
+  const Violation malformed = parse({Type::kConnect, 0, body, body.size()}, connect);
+  SEGUE_CHECK(!malformed);  // on_connect() has parsed the same bytes
+  context_.spend(kWorkPerProperty * connect.will->properties.entries.size());
+  will_ = std::make_unique<Will>(*connect.will, context_.services.config.mqtt.exchange);
 }
 
 void Connection::on_announced(Takeover result) {

@@ -37,6 +37,7 @@ class Connection final : public SessionConnection, private ClientIds::Holder {
   void on_session_closed(const v1::Close& close) override;
   void on_delivery(DeliveredBatch& batch) override { deliveries_.add(std::move(batch)); }
   void on_session_frame(v1::RouterFrame& frame, const SharedBytes& bodies) override;
+  bool holds_deliveries() const override { return !deliveries_.empty(); }
   void resume() override;
   bool holds_input() const override;
   Step read_frame() override;
@@ -62,6 +63,7 @@ class Connection final : public SessionConnection, private ClientIds::Holder {
 
   // The steps after the login, in order.
   void claim_client_id();
+  void read_will();
   void await_predecessors();
   void open_session();
   void accept(const v1::MqttSessionRecord& record);
@@ -85,6 +87,8 @@ class Connection final : public SessionConnection, private ClientIds::Holder {
   Publisher publisher_{context_, record_, subscriptions_};
   Pings pings_{context_};
   Terms terms_;
+  /// The body of a CONNECT with a will, until the login has ended. Only then is `will_` converted.
+  std::string connect_body_;
   std::unique_ptr<Will> will_;
 
   Stage stage_ = Stage::kAwaitingConnect;

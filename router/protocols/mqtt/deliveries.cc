@@ -37,7 +37,6 @@ void Deliveries::send() {
   // If a scan takes long, the next connection must be able to repeat it after a crash.
   if (!parts_.retained.scans().empty()) parts_.record.save_later();
   if (step == Step::kRetryLater || parts_.retained.holds_live_messages()) return;
-  if (!held_.empty()) parts_.retained.on_overtaken();
   for (; !held_.empty(); release_first()) {
     if (send_batch(held_.front()) == Step::kRetryLater) return;
   }
@@ -61,10 +60,11 @@ Step Deliveries::send_backlog(std::uint64_t mark) {
   while (backlog.precedes(mark)) {
     if (held_.empty()) {
       backlog.await();
+      parts_.retained.release_memory();
       return Step::kRetryLater;
     }
     const Step step = send_batch(held_.front(), mark);
-    if (backlog.take_gap()) parts_.retained.on_overtaken();
+    if (backlog.take_gap()) parts_.retained.discard_pages();
     if (step == Step::kDone) {
       release_first();
     } else if (backlog.precedes(mark)) {
@@ -82,7 +82,7 @@ Step Deliveries::send_retained(RetainedReader::Scan& scan) {
     const Message& message = convert(scan.page->header(scan.next));
     Match match;
     match.add(*subscription, message, context_.client.id);
-    if (!match.wanted) continue;
+    if (!match.wanted || scan.overtaken.contains(message.topic)) continue;
     const std::uint8_t qos = std::min(message.qos, match.qos);
     const Step step = write(
         {message, scan.page->body_view(scan.next), {}, qos, true, false, match.id_properties});
@@ -120,6 +120,8 @@ Step Deliveries::send_message(const Held& held, const Subscription* shared) {
   if (repeat == InFlight::Repeat::kHandled) return Step::kDone;
 
   const Message& message = convert(held.batch.messages().header(held.next));
+  if (shared == nullptr && message.retain && !parts_.retained.scans().empty())
+    parts_.retained.on_live_message(message.topic, parts_.backlog);
   Match match;
   if (shared != nullptr) {
     match.add(*shared, message, context_.client.id);

@@ -37,6 +37,8 @@ class Deliveries {
   void send();
   /// Returns true if send() must wait until the socket has taken some output.
   bool output_is_full() const;
+  /// Returns true if no message waits to be sent.
+  bool empty() const { return held_.empty() && !parts_.retained.has_messages(); }
   /// Returns the unsent deliveries to their queues.
   void release_all();
   /// Adds the filters whose retained messages may not have reached the client.

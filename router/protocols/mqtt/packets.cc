@@ -4,10 +4,10 @@
 
 #include <algorithm>
 #include <bitset>
-#include <charconv>
 
 #include "common/base/utf8.h"
 #include "common/proto_helpers/error_cause.h"
+#include "common/text/parse_integer.h"
 #include "router/protocols/mqtt/topics.h"
 #include "router/wire/big_endian.h"
 
@@ -216,13 +216,13 @@ void read_options(PacketReader& reader, Version version, Subscribe::Entry& entry
 Outcome outcome_of(const v1::Error& error) {
   const Cause& cause = error.cause();
   if (cause.reason() == Cause::CONSUMER_DISPLACED) return {Reason::kSessionTakenOver, error.text()};
+  const std::uint64_t number =
+      cause.arguments().empty() ? 0 : parse_integer<std::uint64_t>(cause.arguments(0)).value_or(0);
   if (cause.reason() == Cause::VHOST_FULL)
-    return {Reason::kQuotaExceeded, error.text(), Outcome::Full::kVhost};
+    return {Reason::kQuotaExceeded, error.text(), Outcome::Full::kVhost, {}, number};
   if (cause.reason() == Cause::DISK_FULL && cause.arguments_size() == 1) {
-    ShardId shard;
-    const std::string& number = cause.arguments(0);
-    std::from_chars(number.data(), number.data() + number.size(), shard.value);
-    return {Reason::kServerUnavailable, error.text(), Outcome::Full::kDisk, shard};
+    return {Reason::kServerUnavailable, error.text(), Outcome::Full::kDisk,
+            ShardId(static_cast<std::uint16_t>(number))};
   }
   switch (code_from_number(error.code())) {
     case Code::kStaleEpoch:

@@ -81,7 +81,8 @@ struct Outcome {
   Reason reason = Reason::kSuccess;
   std::string text = {};
   Full full = Full::kNothing;
-  ShardId shard = {};  // for kDisk, a shard on that disk
+  ShardId shard = {};              // for kDisk, a shard on that disk
+  std::uint64_t needed_bytes = 0;  // for kVhost, the size of the copies that did not fit, or 0
 };
 
 /// Translates an error of the session core. kServerUnavailable means that a retry may succeed, and

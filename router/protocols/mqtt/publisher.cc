@@ -235,20 +235,23 @@ void Publisher::leave_unacknowledged(const Reply& reply) {
   // its identity, so the queues that have it already do not get it again.
   stopped_ = true;
   if (!unreleased_.empty()) context_.batches.keep_from(reply.seqs.first);
+  context_.services.log.warn("mqtt_publishes_refused", {{"vhost", context_.client.vhost},
+                                                        {"client", context_.client.id},
+                                                        {"reason", reply.outcome.text}});
   if (reply.outcome.full == Outcome::Full::kNothing) return context_.fail(reply.outcome);
   shortage_ = std::make_unique<Outcome>(reply.outcome);
   check_space_at_ = context_.services.time.now + kSpaceCheckInterval;
-  context_.services.log.info("mqtt_publishes_refused", {{"vhost", context_.client.vhost},
-                                                        {"client", context_.client.id},
-                                                        {"reason", shortage_->text}});
 }
 
 void Publisher::check_space() {
   check_space_at_ = context_.services.time.now + kSpaceCheckInterval;
   const SessionCore& core = context_.services.core;
   const bool is_disk = shortage_->full == Outcome::Full::kDisk;
+  const VhostUsage& usage = core.vhost_usage();
+  const std::string& vhost = context_.client.vhost;
   const bool is_full = is_disk ? core.has_full_disk(shortage_->shard)
-                               : core.vhost_usage().refusal(context_.client.vhost) != nullptr;
+                               : usage.refusal(vhost) != nullptr ||
+                                     !usage.check_copies(vhost, shortage_->needed_bytes);
   if (const Session* const session = context_.link.session(); session != nullptr && is_full) {
     return session->ledger()->report_throttle(
         is_disk ? v1::THROTTLE_DISK_ALARM : v1::THROTTLE_VHOST_QUOTA, context_.services.time.now);

@@ -3,9 +3,11 @@
 #include <cstdint>
 #include <functional>
 #include <list>
+#include <set>
 #include <string>
 
 #include "common/messages/message_batch.h"
+#include "router/protocols/mqtt/backlog.h"
 #include "router/protocols/mqtt/context.h"
 #include "router/protocols/mqtt/subscription_table.h"
 
@@ -19,11 +21,15 @@ class RetainedReader {
   /// match.
   struct Scan {
     std::string filter;
-    std::uint64_t backlog_end;  // the Backlog mark up to which the session's messages come first
+    std::uint64_t backlog_end;   // the Backlog mark up to which the session's messages come first
+    std::string after_key = {};  // where the page starts
     MessageBatchPtr page = {};
-    std::uint32_t next = 0;  // the index of the page's first unsent message
-    std::string through_key = {};
+    std::uint32_t next = 0;        // the index of the page's first unsent message
+    std::string through_key = {};  // where the next page starts
     bool more = true;
+    /// The topics whose new values the client has got since the page was requested. The page's
+    /// values for them may be older, and must not be sent.
+    std::set<std::string> overtaken = {};
 
     bool has_message() const { return page != nullptr && next < page->count(); }
   };
@@ -46,15 +52,28 @@ class RetainedReader {
   /// Returns true if live messages must wait, because a retained one could otherwise follow a newer
   /// message of its topic. They do not wait while the retained messages are unavailable.
   bool holds_live_messages() const { return !scans_.empty() && !failing_; }
-  /// Reports that live messages are being sent, which makes the pages read so far outdated.
-  void on_overtaken();
+  /// Reports that the next message of the session's queue sets the retained value of `topic`.
+  void on_live_message(const std::string& topic, const Backlog& backlog);
+  /// Reads the unsent pages again, because messages that are newer may have been sent.
+  void discard_pages();
+  /// Discards the large unsent pages. Call while they wait for messages from a node, which may in
+  /// turn wait for their memory.
+  void release_memory();
+  /// Returns true if a page has unsent messages.
+  bool has_messages() const;
   /// Returns when a read is overdue, or when a failed one is repeated.
   TimePoint next_timer() const {
-    return failing_ != reading_ && !scans_.empty() ? due_at_ : TimePoint::max();
+    return failing_ != (reading_ != nullptr) && !scans_.empty() ? due_at_ : TimePoint::max();
   }
   std::uint64_t memory_bytes() const;
 
  private:
+  /// Limits the pages in memory. A later scan reads nothing until the earlier ones end.
+  static constexpr std::size_t kMaxScansWithPages = 4;
+
+  /// Returns the end of the scans that can have a page, or a request for one.
+  std::list<Scan>::const_iterator active_end() const;
+  void discard_pages_from(std::list<Scan>::iterator scan, std::uint64_t min_bytes);
   void read(std::list<Scan>::iterator scan);
   void on_page(Scan& scan, const v1::Reply& reply, const SharedBytes& bodies);
   void end_wait();
@@ -62,9 +81,9 @@ class RetainedReader {
   Context& context_;
   SubscriptionTable& subscriptions_;
   std::list<Scan> scans_;
-  bool reading_ = false;
+  const Scan* reading_ = nullptr;  // the scan whose page has been requested
   bool failing_ = false;
-  bool overtaken_ = false;  // since the current read began
+  bool discards_read_ = false;  // see discard_pages()
   TimePoint due_at_{};
   std::function<void()> on_first_page_;
 };

@@ -18,6 +18,8 @@ namespace {
 constexpr std::size_t kMaxRetainedScans = 10'000;
 // The work of a filter that needs no request. See WireContext::spend().
 constexpr std::size_t kFilterWork = 500;
+// The filters whose requests are in flight together.
+constexpr std::size_t kMaxFiltersAhead = 256;
 
 template <typename Request>
 void copy_binding(const v1::BindingDefinition& binding, Request& request) {
@@ -25,6 +27,18 @@ void copy_binding(const v1::BindingDefinition& binding, Request& request) {
   request.set_queue(binding.queue());
   request.set_routing_key(binding.routing_key());
   *request.mutable_arguments() = binding.arguments();
+}
+
+v1::Request bind_request(const v1::BindingDefinition& binding) {
+  v1::Request message;
+  copy_binding(binding, *message.mutable_bind());
+  return message;
+}
+
+v1::Request unbind_request(const v1::BindingDefinition& binding) {
+  v1::Request message;
+  copy_binding(binding, *message.mutable_unbind());
+  return message;
 }
 
 }  // namespace
@@ -42,33 +56,42 @@ void Subscriber::start(Type type, Subscribe packet) {
 void Subscriber::resume(std::function<void()> done) {
   if (!queue_.is_resumed()) return done();
   loaded_through_ = 0;
-  load_bindings();
   job_ = std::make_unique<Job>(Job{Type::kSubscribe, {}, std::move(done)});
-  job_->is_prepared = true;
-  for (const auto& [filter, subscription] : table_.all())
-    job_->packet.entries.push_back({filter, subscription.options});
 }
 
-void Subscriber::load_bindings() {
+Step Subscriber::load_bindings() {
   const CatalogState& catalog = context_.services.catalog.state();
-  const std::uint64_t known_through = *loaded_through_;
-  for (const std::uint64_t number : catalog.bindings_to(context_.client.vhost, queue_.name())) {
-    const v1::BindingDefinition& binding = *catalog.find_binding(number);
-    if (number <= known_through || binding.exchange() != context_.services.config.mqtt.exchange)
-      continue;
+  const std::set<std::uint64_t>& numbers =
+      catalog.bindings_to(context_.client.vhost, queue_.name());
+  for (auto number = numbers.upper_bound(*loaded_through_); number != numbers.end(); ++number) {
+    if (context_.must_yield()) return Step::kRetryLater;
+    context_.spend(kFilterWork);
+    loaded_through_ = *number;
+    const v1::BindingDefinition& binding = *catalog.find_binding(*number);
     // An earlier connection may have read retained messages until this one began.
-    table_.restore(binding, /*read_at=*/context_.client.fence->epoch());
-    loaded_through_ = std::max(*loaded_through_, number);
+    if (binding.exchange() == context_.services.config.mqtt.exchange)
+      table_.restore(binding, /*read_at=*/context_.client.fence->epoch());
   }
+  return Step::kDone;
 }
 
-void Subscriber::prepare() {
+Step Subscriber::prepare() {
+  if (!job_->on_resumed && queue_.await_earlier_changes() == Step::kRetryLater)
+    return Step::kRetryLater;
+  // This runs again for the first packet, because an earlier connection may have added bindings.
+  if (loaded_through_ && load_bindings() == Step::kRetryLater) return Step::kRetryLater;
   job_->is_prepared = true;
-  if (loaded_through_) load_bindings();  // an earlier connection may have added some meanwhile
+  if (job_->on_resumed) {
+    for (const auto& [filter, subscription] : table_.all())
+      job_->packet.entries.push_back({filter, subscription.options});
+    job_->sent_ahead = job_->packet.entries.size();
+    return Step::kDone;
+  }
   loaded_through_.reset();
   for (const Subscribe::Entry& wanted : job_->packet.entries) table_.adopt(wanted.filter);
   if (job_->type == Type::kSubscribe && queue_.id() != 0 && retained_.has_store())
     backlog_.measure([] {});
+  return Step::kDone;
 }
 
 void Subscriber::advance() {
@@ -77,10 +100,12 @@ void Subscriber::advance() {
          !context_.failure && !context_.must_yield()) {
     context_.spend(kFilterWork);
     if (!job_->is_prepared) {
-      if (queue_.await_earlier_changes() == Step::kRetryLater) return;
-      prepare();
+      if (prepare() == Step::kRetryLater) return;
     } else if (job_->reasons.size() == job_->packet.entries.size()) {
       finish();
+    } else if (queue_.id() != 0 && job_->sent_ahead <= job_->reasons.size() &&
+               job_->reasons.size() + 1 < job_->packet.entries.size()) {
+      send_ahead();
     } else if (job_->type == Type::kSubscribe) {
       subscribe();
     } else if (table_.find(entry().filter) == nullptr) {
@@ -93,6 +118,65 @@ void Subscriber::advance() {
 
 // ---- requests
 
+void Subscriber::send_ahead() {
+  const CatalogState& catalog = context_.services.catalog.state();
+  const std::size_t first = job_->reasons.size();
+  const std::size_t end = std::min(job_->packet.entries.size(), first + kMaxFiltersAhead);
+  for (job_->sent_ahead = first; job_->sent_ahead < end; ++job_->sent_ahead) {
+    context_.spend(kFilterWork);
+    const Subscribe::Entry& wanted = job_->packet.entries[job_->sent_ahead];
+    if (job_->type == Type::kUnsubscribe) {
+      unbind_ahead(wanted.filter);
+      continue;
+    }
+    // No binding may be left of a filter that subscribe() refuses.
+    const std::size_t earlier = job_->sent_ahead - first;
+    if (is_shared(wanted.filter) || wanted.filter.size() > kMaxTopicBytes ||
+        !table_.has_room(wanted.filter, earlier) ||
+        retained_.scans().size() + earlier >= kMaxRetainedScans)
+      continue;
+    const v1::BindingDefinition binding = session_binding(wanted);
+    if (catalog.find_binding(binding) == nullptr)
+      send_ahead(bind_request(binding), [this, filter = wanted.filter] { unbind_ahead(filter); });
+  }
+}
+
+void Subscriber::unbind_ahead(const std::string& filter) {
+  const Subscription* const subscription = table_.find(filter);
+  if (subscription == nullptr) return;
+  for (const std::uint64_t number : subscription->bindings) {
+    if (const auto* const binding = context_.services.catalog.state().find_binding(number))
+      send_ahead(unbind_request(*binding));
+  }
+}
+
+void Subscriber::send_ahead(v1::Request message, std::function<void()> on_success) {
+  if (!may_send(message)) return;
+  ++context_.pending_requests;
+  context_.requests.send_once(std::move(message), [this, next = std::move(on_success)](
+                                                      const v1::Reply& reply, const SharedBytes&) {
+    --context_.pending_requests;
+    if (next && !reply.has_error() && !context_.failure) next();
+  });
+}
+
+bool Subscriber::may_send(const v1::Request& message) const {
+  const Session* const session = context_.link.session();
+  return session != nullptr && check_request(context_.services.catalog.state(),
+                                             session->principal(), context_.client.vhost, message);
+}
+
+std::optional<v1::Request> Subscriber::forbidden_request() const {
+  std::vector<v1::Request> requests;
+  const bool shared = is_shared(entry().filter);
+  if (shared) requests = {bind_request(shared_binding()), shared_consume()};
+  if (!shared || queue_.is_durable()) requests.push_back(bind_request(session_binding(entry())));
+  for (v1::Request& message : requests) {
+    if (!may_send(message)) return std::move(message);
+  }
+  return std::nullopt;
+}
+
 std::string Subscriber::shared_queue() const {
   return std::string(kMqttSharePrefix) + entry().filter.substr(kSharePrefix.size());
 }
@@ -100,6 +184,7 @@ std::string Subscriber::shared_queue() const {
 void Subscriber::request(v1::Request message, Action next) {
   context_.request(std::move(message), [this, next](const v1::Reply& reply, const SharedBytes&) {
     if (reply.has_error()) return end_filter(outcome_of(reply.error()));
+    if (reply.queue_declare_ok().created()) job_->has_new_queue = true;
     if (reply.has_consume_ok()) job_->consumer = reply.consume_ok().consumer();
     (this->*next)();
   });
@@ -114,24 +199,37 @@ v1::BindingDefinition Subscriber::binding_of(const std::string& queue, std::stri
   return binding;
 }
 
-v1::BindingDefinition Subscriber::session_binding() const {
-  const std::string& filter = entry().filter;
+v1::BindingDefinition Subscriber::session_binding(const Subscribe::Entry& wanted) const {
+  const std::string& filter = wanted.filter;
   v1::BindingDefinition binding = binding_of(
       queue_.name(), is_shared(filter) ? kMqttMembershipKey : routing_key_of_topic(filter));
-  *binding.mutable_arguments() = binding_arguments(filter, entry().options);
+  *binding.mutable_arguments() = binding_arguments(filter, wanted.options);
   return binding;
 }
 
-void Subscriber::bind(const v1::BindingDefinition& binding, bool exists, Action next) {
+v1::BindingDefinition Subscriber::shared_binding() const {
+  const std::string filter(without_group(entry().filter));
+  v1::BindingDefinition binding = binding_of(shared_queue(), routing_key_of_topic(filter));
+  (*binding.mutable_arguments())[kMqttFilterArgument].set_string_value(filter);
+  return binding;
+}
+
+v1::Request Subscriber::shared_consume() const {
   v1::Request message;
-  copy_binding(binding, *message.mutable_bind());
+  v1::Consume& consume = *message.mutable_consume();
+  consume.set_queue(shared_queue());
+  // Messages that wait for this client could have gone to another member.
+  consume.set_prefetch_count(std::min<std::uint32_t>(context_.client.receive_maximum,
+                                                     context_.services.config.mqtt.prefetch));
+  return message;
+}
+
+void Subscriber::bind(const v1::BindingDefinition& binding, bool exists, Action next) {
+  v1::Request message = bind_request(binding);
   const CatalogState& catalog = context_.services.catalog.state();
-  const Session* const session = context_.link.session();
   // Without the permission, send the request anyway, so that its refusal is audited.
-  if (session != nullptr && (exists || catalog.find_binding(binding) != nullptr) &&
-      check_request(catalog, session->principal(), binding.vhost(), message)) {
+  if ((exists || catalog.find_binding(binding) != nullptr) && may_send(message))
     return (this->*next)();
-  }
   request(std::move(message), next);
 }
 
@@ -157,6 +255,11 @@ void Subscriber::subscribe() {
                        "a session may have 10,000 subscriptions, of which 1,000 may be shared or "
                        "have wildcards"});
   }
+  // A filter that will be refused must not create a queue first. The refusal is audited.
+  if (shared || queue_.id() == 0) {
+    if (std::optional<v1::Request> forbidden = forbidden_request())
+      return request(*std::move(forbidden), &Subscriber::subscribe);
+  }
   if (!shared) return open_session_queue();
   // The queue must outlast the session of every member.
   const std::int64_t expiry_ms =
@@ -169,22 +272,13 @@ void Subscriber::subscribe() {
 }
 
 void Subscriber::bind_shared_queue() {
-  const std::string filter(without_group(entry().filter));
-  v1::BindingDefinition binding = binding_of(shared_queue(), routing_key_of_topic(filter));
-  (*binding.mutable_arguments())[kMqttFilterArgument].set_string_value(filter);
-  bind(binding, /*exists=*/false, &Subscriber::consume_shared_queue);
+  bind(shared_binding(), /*exists=*/false, &Subscriber::consume_shared_queue);
 }
 
 void Subscriber::consume_shared_queue() {
   const Subscription* const current = table_.find(entry().filter);
   if (current != nullptr && current->consumer != 0) return open_session_queue();
-  v1::Request message;
-  v1::Consume& consume = *message.mutable_consume();
-  consume.set_queue(shared_queue());
-  // Messages that wait for this client could have gone to another member.
-  consume.set_prefetch_count(std::min<std::uint32_t>(context_.client.receive_maximum,
-                                                     context_.services.config.mqtt.prefetch));
-  request(std::move(message), &Subscriber::open_session_queue);
+  request(shared_consume(), &Subscriber::open_session_queue);
 }
 
 void Subscriber::open_session_queue() {
@@ -198,7 +292,7 @@ void Subscriber::open_session_queue() {
 
 void Subscriber::bind_session_queue() {
   // The binding of a resumed session may lack the arguments, if it was imported from RabbitMQ.
-  bind(session_binding(), /*exists=*/bool(job_->on_resumed), &Subscriber::add_subscription);
+  bind(session_binding(entry()), /*exists=*/bool(job_->on_resumed), &Subscriber::add_subscription);
 }
 
 void Subscriber::add_subscription() {
@@ -211,7 +305,8 @@ void Subscriber::add_subscription() {
   if (job_->consumer != 0) subscription.consumer = std::exchange(job_->consumer, 0);
   if (job_->on_resumed) return end_filter({});
   subscription.is_imported = false;
-  if (const auto* binding = context_.services.catalog.state().find_binding(session_binding())) {
+  if (const auto* binding =
+          context_.services.catalog.state().find_binding(session_binding(entry()))) {
     std::erase(subscription.bindings, binding->number());
     subscription.bindings.push_back(binding->number());
   }
@@ -225,9 +320,8 @@ void Subscriber::remove_bindings() {
   std::erase_if(subscription.bindings,
                 [&](std::uint64_t number) { return catalog.find_binding(number) == nullptr; });
   if (subscription.bindings.size() > (subscribes ? 1 : 0)) {
-    v1::Request message;
-    copy_binding(*catalog.find_binding(subscription.bindings.front()), *message.mutable_unbind());
-    return request(std::move(message), &Subscriber::remove_bindings);
+    return request(unbind_request(*catalog.find_binding(subscription.bindings.front())),
+                   &Subscriber::remove_bindings);
   }
   if (!subscribes) {
     cancel(subscription.consumer);
@@ -241,6 +335,14 @@ void Subscriber::remove_bindings() {
 
 void Subscriber::end_filter(const Outcome& outcome) {
   cancel(std::exchange(job_->consumer, 0));
+  if (std::exchange(job_->has_new_queue, false) && is_error(outcome.reason)) {
+    // Another member may have joined meanwhile. If the request fails, the queue expires.
+    v1::Request removal;
+    removal.mutable_queue_delete()->set_name(shared_queue());
+    removal.mutable_queue_delete()->set_if_unused(true);
+    removal.mutable_queue_delete()->set_if_empty(true);
+    context_.request(std::move(removal), [](const v1::Reply&, const SharedBytes&) {});
+  }
   if (is_error(outcome.reason)) {
     job_->error = {outcome.reason,
                    fmt::format("filter {}: {}", in_quotes(entry().filter), outcome.text)};

@@ -15,7 +15,8 @@ namespace segue::router::mqtt {
 
 /// Carries out SUBSCRIBE and UNSUBSCRIBE packets, one filter after the other. It skips each request
 /// whose result the catalog already has, so a subscription can be repeated while the catalog has no
-/// leader. Not thread-safe.
+/// leader. That also lets it send the requests of many filters ahead, which then share a commit.
+/// Not thread-safe.
 class Subscriber {
  public:
   Subscriber(Context& context, SessionQueue& queue, SubscriptionTable& table,
@@ -49,20 +50,34 @@ class Subscriber {
     std::uint64_t consumer = 0;  // of the current filter, if that is shared and new
     std::uint64_t bytes = 0;
     bool is_prepared = false;
+    std::size_t sent_ahead = 0;  // the filters before this index need no send_ahead()
+    bool has_new_queue = false;  // true if the current filter has created its shared queue
   };
 
   const Subscribe::Entry& entry() const { return job_->packet.entries[job_->reasons.size()]; }
   /// Adds the bindings of the session's queue that the table does not have yet.
-  void load_bindings();
-  /// Does what precedes the first filter of a packet.
-  void prepare();
+  /// Returns kRetryLater if the connection's turn has ended.
+  Step load_bindings();
+  /// Does what precedes the first filter of a packet. Returns kRetryLater if that must wait.
+  Step prepare();
+  /// Sends the binds and unbinds of the next filters without waiting for each reply. A request that
+  /// fails is repeated in its filter's turn.
+  void send_ahead();
+  void send_ahead(v1::Request message, std::function<void()> on_success = {});
+  void unbind_ahead(const std::string& filter);
   std::string shared_queue() const;
+  /// Returns true if the session has the permissions for a request.
+  bool may_send(const v1::Request& message) const;
+  /// Returns the first request of the current filter that the session has no permission for.
+  std::optional<v1::Request> forbidden_request() const;
   /// Sends a request, and continues with `next` unless it fails.
   void request(v1::Request message, Action next);
   /// Binds the queue, unless the binding `exists` and the user may still create it.
   void bind(const v1::BindingDefinition& binding, bool exists, Action next);
   v1::BindingDefinition binding_of(const std::string& queue, std::string key) const;
-  v1::BindingDefinition session_binding() const;
+  v1::BindingDefinition session_binding(const Subscribe::Entry& wanted) const;
+  v1::BindingDefinition shared_binding() const;
+  v1::Request shared_consume() const;
   void cancel(std::uint64_t consumer);
 
   // The steps of a subscription, in order. The first three are only for a shared one.

@@ -86,10 +86,10 @@ const Subscription* SubscriptionTable::find(std::uint64_t consumer) const {
   return found == scanned_.end() ? nullptr : *found;
 }
 
-bool SubscriptionTable::has_room(const std::string& filter) const {
+bool SubscriptionTable::has_room(const std::string& filter, std::size_t others) const {
   return by_filter_.contains(filter) ||
-         (by_filter_.size() < kMaxSubscriptions &&
-          (!needs_scan(filter) || scanned_.size() < kMaxScannedSubscriptions));
+         (by_filter_.size() + others < kMaxSubscriptions &&
+          (!needs_scan(filter) || scanned_.size() + others < kMaxScannedSubscriptions));
 }
 
 Subscription& SubscriptionTable::set(const std::string& filter,

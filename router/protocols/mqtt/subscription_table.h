@@ -68,8 +68,9 @@ class SubscriptionTable {
   Subscription* find(std::string_view filter);
   /// Returns the subscription that owns the consumer, or null.
   const Subscription* find(std::uint64_t consumer) const;
-  /// Returns false if the filter is new, and the session has reached a limit on subscriptions.
-  bool has_room(const std::string& filter) const;
+  /// Returns false if the filter is new, and the session has reached a limit on subscriptions, or
+  /// could reach it with `others` more.
+  bool has_room(const std::string& filter, std::size_t others = 0) const;
   /// Returns the number of subscriptions with which match() compares every message.
   std::size_t scanned_count() const { return scanned_.size(); }
   bool has_no_local() const { return no_local_count_ > 0; }

@@ -28,6 +28,8 @@ class ClientOutput {
                     ZmqSocket::Bound bound) = 0;
   /// Returns the bytes received from a client, including incomplete frames, or 0 if unknown.
   virtual std::uint64_t received_bytes(const std::string& /*peer*/) { return 0; }
+  /// Returns the bytes that have reached a client's machine, or 0 if unknown.
+  virtual std::uint64_t delivered_bytes(std::string_view /*peer*/) { return 0; }
   virtual SocketEnds ends(std::string_view /*peer*/) { return {}; }
   /// Returns the memory used by frames that are queued for a client.
   virtual std::uint64_t unsent_bytes(std::string_view /*peer*/) { return 0; }

@@ -36,6 +36,11 @@ bool ZmqSession::deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies) 
   return shared_.output.send(peer_, stamp(frame), {bodies}, true, ZmqSocket::Bound::kWindow);
 }
 
+std::optional<std::uint64_t> ZmqSession::read_position() const {
+  if (is_idle()) return std::nullopt;
+  return shared_.output.delivered_bytes(peer_);
+}
+
 std::uint64_t ZmqSession::unsent_bytes() const {
   const std::uint64_t queued = queued_bytes();
   // A shared buffer can be slightly larger than the body in it.

@@ -116,7 +116,7 @@ std::optional<KeyLine> parse_key_line(std::string_view line) {
   key.commented_out = line.starts_with("# ");
   if (key.commented_out) line.remove_prefix(std::min(line.find_first_not_of("# "), line.size()));
   if (line.starts_with("- ")) line.remove_prefix(2);
-  const std::size_t end = line.find_first_not_of("abcdefghijklmnopqrstuvwxyz_");
+  const std::size_t end = line.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_");
   if (end == 0 || end == std::string_view::npos || line[end] != ':') return std::nullopt;
   key.name = line.substr(0, end);
   key.indent = length - line.size() - (key.commented_out ? 2 : 0);

@@ -93,11 +93,31 @@ TEST_F(ConnectionGuardTest, LimitsInputBeforeLogin) {
 
 TEST_F(ConnectionGuardTest, FloodFromOneAddressSparesOtherAddresses) {
   connect(0, "10.0.0.2");
-  const Id oldest = connect();
   while (last_id_ <= ConnectionGuard::kMaxPendingConnections) connect();
   EXPECT_THAT(evicted_after(10ms), ElementsAre(last_id_));
+  // The older half is spared, because it may be about to finish.
   connect(0, "10.0.0.3");
-  EXPECT_THAT(evicted_after(1s), ElementsAre(oldest));
+  EXPECT_THAT(evicted_after(1s), ElementsAre(ConnectionGuard::kMaxPendingConnections / 2 + 1));
+}
+
+TEST_F(ConnectionGuardTest, FloodOnOneListenerSparesOtherListeners) {
+  while (last_id_ < ConnectionGuard::kMaxPendingConnections) connect();
+  const Id newest_of_flood = last_id_;
+  guard_.add(++last_id_, "10.0.0.1", now_, /*listener=*/1);
+  EXPECT_THAT(evicted_after(10ms), ElementsAre(newest_of_flood));
+}
+
+TEST_F(ConnectionGuardTest, TheLoginTimeoutStartsAfterTheHandshake) {
+  const Id slow = connect();
+  const Id stalled = connect();
+  for (const Id id : {slow, stalled}) guard_.await_handshake(id, now_);
+  EXPECT_THAT(evicted_after(29s), IsEmpty());
+  for (const Id id : {slow, stalled}) guard_.begin_handshake(id, now_);
+  EXPECT_THAT(evicted_after(29s), IsEmpty());
+  guard_.end_handshake(slow, now_);
+  EXPECT_THAT(evicted_after(4s), ElementsAre(stalled));
+  EXPECT_THAT(reason_, HasSubstr("TLS handshake"));
+  EXPECT_THAT(evicted_after(1s), ElementsAre(slow));
 }
 
 TEST_F(ConnectionGuardTest, DescriptorLimitNeverEvictsASession) {

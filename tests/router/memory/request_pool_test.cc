@@ -20,7 +20,12 @@ TEST(RequestPool, LoneBrowsesByKeyLeaveRoomForOtherSessions) {
   held.push_back(pool.reserve(SessionId(2000), declare));
   EXPECT_NE(pool.reserve(SessionId(2000), declare), nullptr);
 
-  // Further browses of one session are charged for their replies.
+  v1::Request small_page = browse;
+  small_page.mutable_browse()->set_max_bytes(64 << 10);
+  for (int i = 0; i < 4; ++i) held.push_back(pool.reserve(SessionId(1), small_page));
+  EXPECT_NE(held.back(), nullptr);
+
+  // Other further browses of one session are charged for their replies.
   for (int i = 0; i < 4; ++i) held.push_back(pool.reserve(SessionId(1), browse));
   EXPECT_EQ(held.back(), nullptr);
 }

@@ -11,11 +11,11 @@ TEST(LinkBudget, StalledSessionHoldsAtMostHalfOfFreePool) {
   // Of the 2,000 bytes, 1,000 form a pool that all sessions share. The other 1,000 are reserved:
   // 100 for each of 10 sessions.
   LinkBudget budget(2000, 10);
-  LinkBudget::Session& first = budget.join(1);
+  LinkBudget::Session& first = budget.join(1, "/");
   EXPECT_EQ(budget.room(first, 0), 500u);
   budget.add(first, 500);
   EXPECT_EQ(budget.room(first, 500), 0u);
-  LinkBudget::Session& second = budget.join(2);
+  LinkBudget::Session& second = budget.join(2, "/");
   EXPECT_EQ(budget.room(second, 0), 250u);
   budget.add(second, 250);
   EXPECT_EQ(budget.room(second, 250), 0u);
@@ -26,7 +26,7 @@ TEST(LinkBudget, StalledSessionHoldsAtMostHalfOfFreePool) {
 
 TEST(LinkBudget, ResizingKeepsTheBytesInFlight) {
   LinkBudget budget(2000, 10);
-  LinkBudget::Session& session = budget.join(1);
+  LinkBudget::Session& session = budget.join(1, "/");
   budget.add(session, 300);
   budget.resize(1000, 10);
   EXPECT_EQ(budget.room(session, 300), 0u);
@@ -36,11 +36,11 @@ TEST(LinkBudget, ResizingKeepsTheBytesInFlight) {
 
 TEST(LinkBudget, GivesASessionItsShareWhenNothingIsFree) {
   LinkBudget budget(2000, 10);
-  LinkBudget::Session& large = budget.join(1);
+  LinkBudget::Session& large = budget.join(1, "/");
   budget.add(large, 5000);
   EXPECT_EQ(budget.room(large, 5000), 0u);
   EXPECT_EQ(budget.room(large, 0), 0u);
-  LinkBudget::Session& small = budget.join(2);
+  LinkBudget::Session& small = budget.join(2, "/");
   EXPECT_EQ(budget.room(small, 0), 100u);
   budget.add(small, 100);
   EXPECT_EQ(budget.room(small, 100), 0u);
@@ -48,12 +48,39 @@ TEST(LinkBudget, GivesASessionItsShareWhenNothingIsFree) {
 
 TEST(LinkBudget, IdleConsumerInStalledSessionGetsOneMessage) {
   LinkBudget budget(2000, 10);
-  LinkBudget::Session& session = budget.join(1);
+  LinkBudget::Session& session = budget.join(1, "/");
   budget.add(session, 600);
   EXPECT_EQ(budget.room(session, 600), 0u);
   EXPECT_EQ(budget.room(session, 0), 1u);
   budget.add(session, 400);
   EXPECT_EQ(budget.room(session, 0), 0u);
+}
+
+TEST(LinkBudget, LargeMessagesWaitUntilALoanEnds) {
+  LinkBudget budget(2000, 10);
+  budget.enable_loans();
+  std::vector<std::uint64_t> loans;
+  while (budget.has_headroom("fleet", 100)) loans.push_back(budget.lend("fleet", 100));
+  EXPECT_LE(budget.bytes(), 2000u);
+  EXPECT_EQ(budget.take_congested_vhosts(), std::set<std::string>{"fleet"});
+  EXPECT_TRUE(budget.take_congested_vhosts().empty());
+  // Neither smaller messages nor other virtual hosts have to wait.
+  EXPECT_TRUE(budget.has_headroom("fleet", 10));
+  EXPECT_TRUE(budget.has_headroom("shop", 5000));
+  budget.end_loan(loans.back());
+  EXPECT_TRUE(budget.has_headroom("fleet", 100));
+}
+
+TEST(LinkBudget, ALentBodyCountsForItsSessionAfterTheLoan) {
+  LinkBudget budget(2000, 10);
+  budget.enable_loans();
+  LinkBudget::Session& session = budget.join(1, "/");
+  budget.add(session, 810, /*lent=*/800);
+  budget.end_loan(budget.lend("/", 800));
+  EXPECT_EQ(budget.bytes(), 10u);
+  EXPECT_EQ(session.bytes, 810u);
+  budget.remove(session, 810, /*lent=*/800);
+  EXPECT_EQ(budget.bytes(), 0u);
 }
 
 /// A node that allows 32,000 bytes of deliveries in flight to each router. All client sessions
@@ -129,20 +156,20 @@ TEST_F(DeliveryBudget, ResumesManyBlockedConsumers) {
   options.peer_sessions = 2000;
   open();
   fill(1, 1100);
-  // The first session draws on the shared part of the delivery budget. A thousand others then get
-  // one message each.
+  // The first session draws on the shared part of the delivery budget. A thousand others then wait
+  // for the rest.
   consume(1, 1, 1);
   for (std::uint64_t session = 2; session <= 1001; ++session) {
     subscribe(session, 1, {.no_ack = true, .window_bytes = kWindow, .session = session});
   }
   run_until_idle();
-  for (std::uint64_t consumer = 1; consumer <= 1001; ++consumer) take(consumer);
-  const std::uint64_t left = status(1).ready();
-  ASSERT_GT(left, 0u);
-  // Once receipt is acknowledged, the blocked consumers drain the queue.
-  for (std::uint64_t consumer = 1; consumer <= 1001; ++consumer) received(consumer, kWindow);
-  run_until_idle();
-  EXPECT_EQ(status(1).ready(), 0u);
+  EXPECT_GE(status(1).ready(), 1100u - 32);
+  // Each time that receipt is acknowledged, the blocked consumers get more.
+  while (const std::uint64_t left = status(1).ready()) {
+    for (std::uint64_t consumer = 1; consumer <= 1001; ++consumer) received(consumer, kWindow);
+    run_until_idle();
+    ASSERT_LT(status(1).ready(), left);
+  }
   EXPECT_FALSE(center->has_pending_work());
 }
 

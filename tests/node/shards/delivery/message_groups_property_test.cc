@@ -224,11 +224,14 @@ class MessageGroupsProperty : public MessageGroupsTest {
 
   /// Checks that no consumer with credit is left waiting for a message it is eligible for.
   void nothing_is_stuck() {
-    for (int i = 0; i < 40; ++i) {
+    for (int idle_ticks = 0; idle_ticks < 40; ++idle_ticks) {
+      const std::uint64_t ready = center->state().ready();
       // Ticks move messages to disk, which frees the memory needed to load the next ones.
       tick();
       check_deliveries();
       if (HasFatalFailure()) return;
+      // Scattered messages need one read each.
+      if (center->state().ready() < ready) idle_ticks = 0;
     }
     const bool anybody = std::any_of(consumers_.begin(), consumers_.end(), [](const auto& entry) {
       return entry.first.second != kGets && !entry.second.cancelled && entry.second.has_credit();
