@@ -6,6 +6,9 @@
 //
 // SEGUE_TEST_TRANSFERS_BREAK is a random seed. If it is set, a third of the calls fail with EINTR
 // and another third transfer only some of the bytes.
+//
+// SEGUE_TEST_READS_LAG names a control file. While it exists, a read of more than 4096 bytes takes
+// 2.2 s longer.
 
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -69,6 +72,8 @@ Call next(const char* name) {
 }
 
 ssize_t faulty_read(const char* name, int descriptor, void* to, std::size_t size, off_t offset) {
+  static const char* const lag = std::getenv("SEGUE_TEST_READS_LAG");
+  if (lag != nullptr && size > kBlock && access(lag, F_OK) == 0) usleep(2'200'000);
   if (is_bad(descriptor, offset, size)) {
     errno = EIO;
     return -1;

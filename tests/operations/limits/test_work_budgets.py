@@ -1,20 +1,14 @@
 """One client cannot multiply the work or the memory of a process through its number of queues or partitions."""
 
-from pathlib import Path
-
 import pytest
 from pika import spec
 
 from amqp_client import Closed, Message, method_frame, properties
 from cluster import eventually
 from queue_helpers import cluster_for, interrupt, open_channel, publish, set_policy, status, take
+from tenant_checks import loop_cpu_ns
 
 CONSUMERS = 600
-
-
-def loop_cpu_ns(cluster, name):
-    """Returns the CPU time of the process's main thread, which runs its event loop."""
-    return int(Path(f"/proc/{cluster.processes[name].pid}/schedstat").read_text().split()[0])
 
 
 def test_the_keys_of_many_queues_are_found_in_one_pass(make_cluster):

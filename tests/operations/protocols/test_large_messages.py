@@ -14,6 +14,7 @@ from cluster import MQTT_LISTENERS, STOMP_LISTENERS, TIMEOUT, Cluster, SinglePro
 from monitoring import Scrape
 
 MIB = 1 << 20
+KINDS = [SingleProcess, pytest.param(Cluster, marks=pytest.mark.separate_processes)]
 # Around the smallest shared body, a frame of AMQP 0-9-1, and the most that a socket reads ahead.
 SIZES = [65535, 65536, 10, 131064, 131065, 600_000, 600_001, 0, 3 * MIB + 1]
 
@@ -100,16 +101,16 @@ def open_client():
         yield lambda kind, *arguments, **options: stack.enter_context(contextlib.closing(kind(*arguments, **options)))
 
 
-@pytest.fixture(scope="module")
-def small_server():
+@pytest.fixture(scope="module", params=KINDS)
+def small_server(request):
     """Its router has 64 MiB, which is far less than the tests below deliver at once."""
-    with running_cluster(kind=SingleProcess, production_defaults=True, mqtt=MQTT_LISTENERS, stomp=STOMP_LISTENERS,
+    with running_cluster(kind=request.param, production_defaults=True, mqtt=MQTT_LISTENERS, stomp=STOMP_LISTENERS,
                          router={"memory_limit": "64MiB"}, settings={"limits": {"max_message_bytes": "4MiB",
                                                                                 "max_frame_bytes": "5MiB"}}) as server:
         yield server
 
 
-@pytest.mark.parametrize("kind", [SingleProcess, pytest.param(Cluster, marks=pytest.mark.separate_processes)])
+@pytest.mark.parametrize("kind", KINDS)
 def test_bodies_arrive_intact_on_every_transport(kind):
     with running_cluster(kind=kind, production_defaults=True, mqtt=MQTT_LISTENERS, stomp=STOMP_LISTENERS) as cluster, \
             contextlib.ExitStack() as stack:
@@ -143,7 +144,7 @@ def test_a_body_for_many_readers_counts_once(small_server, open_client, protocol
         publisher.publish(topic, body)
     for reader in readers:
         assert [reader.receive() == body for body in bodies] == [True] * len(bodies)
-    assert "session_shed" not in small_server.log()
+    assert "session_shed" not in small_server.log("r1")
 
 
 def test_different_bodies_that_nobody_reads_count_for_the_router_alone(open_client):

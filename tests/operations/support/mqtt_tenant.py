@@ -8,6 +8,7 @@ from wire_tenant import WireTenant
 
 # The properties that a client may put into each packet.
 MESSAGE_PROPERTIES = ["message_expiry", "content_type", "response_topic", "correlation_data", "user_properties"]
+WILL_PROPERTIES = ["will_delay", "message_expiry", "user_properties"]
 CONNECT_PROPERTIES = ["session_expiry", "receive_maximum", "topic_alias_maximum", "maximum_packet_size",
                       "user_properties"]
 
@@ -59,7 +60,7 @@ class MqttTenant(WireTenant):
         arguments = self.properties(CONNECT_PROPERTIES) | {"clean_start": self.random.random() < 0.4}
         if self.random.random() < 0.5:
             arguments["will"] = Will("a/will", b"x" * self.size(30_000), self.random.randrange(3),
-                                     self.random.random() < 0.5, **self.properties(["will_delay", "message_expiry"]))
+                                     self.random.random() < 0.5, **self.properties(WILL_PROPERTIES))
             arguments["session_expiry"] = 3600
         ids, subscribes = self.size(1 << 20), self.random.random() < 0.5
 

@@ -34,29 +34,21 @@ def resident_mib(cluster):
     return sum(memory_mib(process, "VmRSS") for process in cluster.processes.values())
 
 
+def loop_cpu_ns(cluster, name):
+    """Returns the CPU time of the process's main thread, which runs its event loop."""
+    return int(Path(f"/proc/{cluster.processes[name].pid}/schedstat").read_text().split()[0])
+
+
 @contextlib.contextmanager
-def second_tenant(cluster, waits):
-    """Declares, publishes and consumes in another virtual host. Appends the time of each turn to `waits`."""
+def repeating(turn, pause):
+    """Calls `turn` on a thread, at least once, and with `pause` seconds between calls. Fails if it raises."""
     stop, errors = threading.Event(), []
-    channel = Connection(cluster.address(listener="amqp"), login=cluster.login).channel()
-    channel.call(spec.Confirm.Select())
-    # The broker leaves room only for a virtual host that is in use.
-    channel.declare("kept")
 
     def work():
         try:
-            while True:
-                began, name = time.monotonic(), f"q{len(waits)}"
-                channel.declare(name)
-                channel.publish(name, b"x")
-                assert isinstance(channel.receive(), spec.Basic.Ack)
-                channel.call(spec.Basic.Consume(queue=name, consumer_tag=name, no_ack=True))
-                assert channel.receive().body == b"x"
-                channel.call(spec.Basic.Cancel(consumer_tag=name))
-                channel.call(spec.Queue.Delete(queue=name))
-                waits.append(time.monotonic() - began)
-                if stop.wait(0.1):
-                    return
+            turn()
+            while not stop.wait(pause):
+                turn()
         except Exception as error:
             errors.append(error)
 
@@ -68,6 +60,49 @@ def second_tenant(cluster, waits):
         stop.set()
         thread.join()
     assert not errors, f"the second tenant failed: {errors[0]!r}"
+
+
+def confirming_channel(cluster):
+    channel = Connection(cluster.address(listener="amqp"), login=cluster.login).channel()
+    channel.call(spec.Confirm.Select())
+    return channel
+
+
+def second_tenant(cluster, waits):
+    """Declares, publishes and consumes in another virtual host. Appends the time of each turn to `waits`."""
+    channel = confirming_channel(cluster)
+    # The broker leaves room only for a virtual host that is in use.
+    channel.declare("kept")
+
+    def turn():
+        began, name = time.monotonic(), f"q{len(waits)}"
+        channel.declare(name)
+        channel.publish(name, b"x")
+        assert isinstance(channel.receive(), spec.Basic.Ack)
+        channel.call(spec.Basic.Consume(queue=name, consumer_tag=name, no_ack=True))
+        assert channel.receive().body == b"x"
+        channel.call(spec.Basic.Cancel(consumer_tag=name))
+        channel.call(spec.Queue.Delete(queue=name))
+        waits.append(time.monotonic() - began)
+
+    return repeating(turn, 0.1)
+
+
+def watching_confirms(cluster, delays):
+    """Publishes in another virtual host. Appends to `delays` the most CPU seconds that a loop used during each confirm.
+
+    The queue is transient, so that the speed of the disk does not count.
+    """
+    channel = confirming_channel(cluster)
+    channel.declare("watched", durable=False)
+
+    def turn():
+        before = {name: loop_cpu_ns(cluster, name) for name in cluster.processes}
+        channel.publish("watched")
+        assert isinstance(channel.receive(), spec.Basic.Ack)
+        delays.append(max(loop_cpu_ns(cluster, name) - before[name] for name in before) / 1e9)
+
+    return repeating(turn, 0.01)
 
 
 class Measurements:

@@ -18,7 +18,8 @@ from mqtt_tenant import MqttTenant
 from native_session import Ended, Session, protocol
 from request_templates import FILLER, OPERATIONS, PUBLISH, Reference, Sized, Template, is_entry, slots, vocabulary
 from stomp_tenant import StompTenant
-from tenant_checks import Measurements, add_administrator, add_tenant, resident_mib, second_tenant
+from tenant_checks import Measurements, add_administrator, add_tenant, resident_mib, second_tenant, watching_confirms
+from tenant_shapes import SHAPES
 
 MEMORY_LIMIT_MIB = 128
 WIRE_TENANTS = {"mqtt": MqttTenant, "amqp10": Amqp10Tenant, "stomp": StompTenant}
@@ -432,3 +433,15 @@ def run_wire_round(protocol_name, seed, directory, seconds=1, replicas=None, log
             for _ in range(steps):
                 report(tenant.flood(seconds))
     return cluster.measurements
+
+
+def run_shape(name, directory, **options):
+    """Runs one of SHAPES. Returns the most CPU seconds for which it has delayed a confirm of another tenant."""
+    with running_cluster(directory, mqtt=True, stomp=True, production_defaults=True, **options) as cluster:
+        add_administrator(cluster)
+        add_tenant(cluster, "eve", {})
+        steps, delays = SHAPES[name](cluster), []
+        next(steps)
+        with watching_confirms(cluster, delays):
+            next(steps, None)
+    return max(delays)
