@@ -267,6 +267,14 @@ groups:
           summary: The resize of a queue has been blocked for minutes.
           runbook_url: docs/how-to/respond-to-alerts.md#segueresizeblocked
 
+      - alert: SegueKeysFull
+        expr: max by (job) (segue_router_cluster_alarms{alarm="keys_full"}) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: A node refuses new retained topics or last-value keys.
+          runbook_url: docs/how-to/respond-to-alerts.md#seguekeysfull
+
       - alert: SegueClockSkew
         expr: max by (job, node) (abs(segue_router_node_clock_skew_seconds)) > 0
         for: 10m

@@ -530,6 +530,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_router_cluster_alarms{member="r1", alarm="keys_full"}', values: 0 1x5}
+    alert_rule_test:
+      - {alertname: SegueKeysFull, eval_time: 3m}
+      - alertname: SegueKeysFull
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: A node refuses new retained topics or last-value keys.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguekeysfull
+
+  - interval: 1m
+    input_series:
       - {series: 'segue_router_node_clock_skew_seconds{member="r1", node="n1"}', values: -7x11}
       - {series: 'segue_router_node_clock_skew_seconds{member="r1", node="n2"}', values: 0x11}
     alert_rule_test:
