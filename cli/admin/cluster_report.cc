@@ -384,7 +384,7 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
                        printable(node.id()), counted(node.quarantined(), "damaged message"));
   }
   for (const Alarm& alarm : alarms_of(cluster)) {
-    if (alarm.kind == v1::ALARM_CERTIFICATE)
+    if (alarm.kind == v1::ALARM_CERTIFICATE || alarm.kind == v1::ALARM_KEYS_FULL)
       out += fmt::format("\nWarning for {}: {}", printable(alarm.member), alarm.reason);
   }
   out += slow_declares(cluster) + blocked_shards(cluster);
