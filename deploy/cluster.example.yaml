@@ -406,7 +406,7 @@ mqtt:
   # Unit: count. From 1 to 10000. Default: 128.
   prefetch: 128
   # Backlog of an MQTT session above which new QoS 0 messages are dropped; 0 allows no backlog.
-  # Unit: size. From 0 to 16TiB. Default: 16MiB.
+  # Unit: bytes. From 0 to 16TiB. Default: 16MiB.
   qos0_queue_bytes: 16MiB
   # Maximum time for which the session of a disconnected MQTT client is kept.
   # Unit: duration. From 1s to 3650d. Default: 1d.
