@@ -104,9 +104,9 @@ def open_client():
 @pytest.fixture(scope="module", params=KINDS)
 def small_server(request):
     """Its router has 64 MiB, which is far less than the tests below deliver at once."""
-    with running_cluster(kind=request.param, production_defaults=True, mqtt=MQTT_LISTENERS, stomp=STOMP_LISTENERS,
-                         router={"memory_limit": "64MiB"}, settings={"limits": {"max_message_bytes": "4MiB",
-                                                                                "max_frame_bytes": "5MiB"}}) as server:
+    with running_cluster(kind=request.param, nodes=1, production_defaults=True, mqtt=MQTT_LISTENERS,
+                         stomp=STOMP_LISTENERS, router={"memory_limit": "64MiB"},
+                         settings={"limits": {"max_message_bytes": "4MiB", "max_frame_bytes": "5MiB"}}) as server:
         yield server
 
 

@@ -41,7 +41,8 @@ def broker(tmp_path_factory):
     tls = make_certificate(directory, "broker", for_browser=True)
     device = make_certificate(directory, "device")
     settings = {"tls": tls | {"client_ca_file": device["certificate_file"]},
-                "security": {"trusted_proxies": ["127.0.0.1"]}, "timeouts": {"login": "1m"}}
+                "security": {"trusted_proxies": ["127.0.0.1"]}, "timeouts": {"login": "1m"},
+                "mqtt": {"qos0_queue_bytes": "64MiB"}}
     with running_cluster(directory, nodes=1, mqtt=MQTT_LISTENERS, settings=settings) as cluster:
         cluster.device = device
         add_user(cluster)
