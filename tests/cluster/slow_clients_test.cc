@@ -44,10 +44,8 @@ class SlowClients : public testing::Test {
   void fill(const std::string& queue, std::size_t count, std::size_t size) {
     ASSERT_TRUE(filler_->admin().declare_queue(queue));
     const auto header = client::PreparedHeader::to_queue(queue);
+    const std::string body(size, 'x');
     for (std::size_t i = 0; i < count; ++i) {
-      // Equal bodies would take the router's memory only once.
-      std::string body = queue + std::to_string(i);
-      body.resize(size, 'x');
       ASSERT_TRUE(filler_->publisher().publish(header, body));
     }
     const auto confirmed = filler_->publisher().wait_for_confirms(std::chrono::seconds(60));

@@ -23,8 +23,8 @@ class Consumer;
 /// session. A message that fits in neither may still be sent if has_headroom() is true.
 ///
 /// A delivery counts for its session until the client has received it. It normally counts as long
-/// in the total. A large body instead counts there until the router returns its loan, which it does
-/// at once if it has the same body already.
+/// against the headroom. A large body instead counts there until the router returns its loan, which
+/// it does at once if it has the same body already.
 ///
 /// Reactor thread only.
 class LinkBudget {
@@ -58,7 +58,8 @@ class LinkBudget {
   /// Returns the bytes available to a consumer that has `consumer_bytes` in flight. Any nonzero
   /// result also permits one larger message, if has_headroom() is true for it.
   std::uint64_t room(const Session& session, std::uint64_t consumer_bytes) const {
-    const std::uint64_t free = common_ > bytes_ ? common_ - bytes_ : 0;
+    // Returned loans still use the pool. Otherwise each receiver of equal bodies could fill it.
+    const std::uint64_t free = common_ - std::min(common_, std::max(bytes_, session_bytes_));
     // A session may hold only as many bytes as it leaves free in the shared pool. Granting bytes
     // also shrinks the pool, so grant half of the difference.
     const std::uint64_t of_common = session.bytes < free ? (free - session.bytes + 1) / 2 : 0;
@@ -80,11 +81,13 @@ class LinkBudget {
   /// These count the `bytes` of deliveries. Of those, `lent` are left to lend().
   void add(Session& session, std::uint64_t bytes, std::uint64_t lent = 0) {
     session.bytes += bytes;
+    session_bytes_ += bytes;
     session.tenant->bytes += bytes - lent;
     bytes_ += bytes - lent;
   }
   void remove(Session& session, std::uint64_t bytes, std::uint64_t lent = 0) {
     session.bytes -= bytes;
+    session_bytes_ -= bytes;
     session.tenant->bytes -= bytes - lent;
     bytes_ -= bytes - lent;
     if (bytes > 0) to_visit_ = waiting_.size();
@@ -128,6 +131,7 @@ class LinkBudget {
   std::uint64_t common_ = 0;
   std::uint64_t share_ = 0;
   std::uint64_t bytes_ = 0;
+  std::uint64_t session_bytes_ = 0;  // the sum over all sessions
   std::unordered_map<std::uint64_t, Session> sessions_;
   std::map<std::string, std::shared_ptr<Tenant>, std::less<>> tenants_;
   std::unordered_map<std::uint64_t, Loan> loans_;
