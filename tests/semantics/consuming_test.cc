@@ -239,6 +239,8 @@ TEST_F(Consuming, Line20ClosingASessionRequeuesItsMessages) {
     EXPECT_EQ(admin().queue_status("q")->unacked, 2u);
     ASSERT_TRUE(other.close());
   }
+  // close() does not wait for the router, so a request on another connection could overtake it.
+  ASSERT_TRUE(eventually([&] { return admin().queue_status("q")->unacked == 0; }));
   Consumer consumer = subscribe("q");
   for (int i = 0; i < 4; ++i) {
     const Delivery delivery = next(consumer);
