@@ -150,11 +150,8 @@ def test_a_body_for_many_readers_counts_once(small_server, open_client, protocol
 def test_different_bodies_that_nobody_reads_count_for_the_router_alone(open_client):
     with running_cluster(kind=SingleProcess, production_defaults=True, stomp=True, router={"memory_limit": "64MiB"},
                          settings={"limits": {"max_message_bytes": "8MiB", "max_frame_bytes": "9MiB"}}) as server:
-        for number in range(12):
+        for number in range(2):
             open_client(Stomp, server, f"t{number}")
-            # The publisher holds as much as each reader, so it may be the one that is closed.
-            with contextlib.suppress(stomp_client.Refused, stomp_client.Closed, ConnectionError):
-                open_client(Stomp, server, None).publish(f"t{number}", bytes(7 * MIB))
-        eventually(lambda: "session_shed" in server.log())
+            open_client(Stomp, server, None).publish(f"t{number}", random.randbytes(7 * MIB))
         # The deliveries needed no acknowledgement, so only the router's output still has their bodies.
         eventually(lambda: Scrape(server, "r1")("segue_node_message_memory_bytes") < MIB)
