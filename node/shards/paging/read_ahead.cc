@@ -94,6 +94,8 @@ void ReadAhead::finished(QueueId id, const LaneMessages::LoadPlan& plan,
   }
   failed_.erase(id);
   const auto lost = lane->messages.finish_load(plan, memory_.tracked(*result));
+  // The spiller forgets a queue that has nothing in memory yet, even during a read.
+  queues_.note_memory(*lane);
   if (!lost.empty()) discard_unreadable(*lane, lost, result->not_quarantined);
   queues_.wake(*lane);
   // Other queues that wait for a read come first.
