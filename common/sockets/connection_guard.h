@@ -60,7 +60,8 @@ class ConnectionGuard {
   /// Registers a new connection. A flood on one `listener` does not displace the connections of
   /// others. All other methods ignore ids that are not registered.
   void add(Id id, const std::string& address, TimePoint now, std::uint32_t listener = 0);
-  /// These report the steps of a TLS handshake. The login timeout starts after the last.
+  /// Record that a TLS handshake is queued, has started, or has succeeded. Each call sets a new
+  /// deadline: kHandshakeTimeout for the first two, and the login timeout for end_handshake().
   void await_handshake(Id id, TimePoint now) { enter(id, Stage::kAwaitingHandshake, now); }
   void begin_handshake(Id id, TimePoint now) { enter(id, Stage::kHandshake, now); }
   void end_handshake(Id id, TimePoint now) { enter(id, Stage::kLogin, now); }

@@ -79,7 +79,8 @@ class Authenticator {
   Status check_possible(const Credentials& credentials) const;
   /// Returns the user's password hash, or "" if the user is unknown or has no password.
   std::string hash_of(const std::string& user) const;
-  /// Returns the next login of the next listener that has one.
+  /// Returns the next login to verify, visiting the listeners round-robin. Returns nullopt if no
+  /// login is due.
   std::optional<LoginQueue::Turn> take_turn();
   void serve_waiting();
   void verify(LoginQueue::Turn turn, const Credentials& credentials);

@@ -113,7 +113,7 @@ std::uint64_t WireServer::serve(Id id) {
     guard_.remove(id);
     connections_.erase(id);
   }
-  // A unit of permission work takes no longer than a byte of input.
+  // Permission checks use the same budget as input. One unit of their work counts as one byte.
   return progress.handled_bytes + static_cast<std::uint64_t>(users.work() - work_before);
 }
 

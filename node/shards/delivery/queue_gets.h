@@ -43,7 +43,8 @@ class QueueGets {
 
  private:
   LaneMessages::Next next(Lane& lane, Consumer& consumer);
-  /// Returns true if the router has no memory for the message. on_tick() then wakes the queue.
+  /// Returns true if the first message of `run` is large, and the router `peer` has no memory for
+  /// it yet. The get then stays queued, and on_tick() retries it.
   bool must_wait(PeerId peer, const Queue& queue, const MessageRun& run);
   void deliver(const WaitingGet& get, Consumer& consumer, Lane& lane, const MessageRun& run);
   void fail(PeerId peer, std::uint64_t request_id, v1::Error error);

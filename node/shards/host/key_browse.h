@@ -70,7 +70,8 @@ class KeyBrowse {
   BrowseReplies replies_;
   const LoopTime& clock_;
   FairQueue<RequestPtr> waiting_;  // by virtual host
-  /// The requests that wait for a router's memory, by that router and their virtual host.
+  /// Requests whose reply does not fit in their router's memory yet. The key is the router and the
+  /// virtual host, so that one blocked tenant does not delay the others.
   std::map<std::pair<PeerId, std::string>, std::list<RequestPtr>> blocked_;
   std::size_t blocked_count_ = 0;
   std::uint64_t work_ = 0;           // in this loop iteration

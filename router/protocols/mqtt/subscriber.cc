@@ -218,7 +218,7 @@ v1::Request Subscriber::shared_consume() const {
   v1::Request message;
   v1::Consume& consume = *message.mutable_consume();
   consume.set_queue(shared_queue());
-  // Messages that wait for this client could have gone to another member.
+  // Prefetch no more than the client accepts, so that other members of the group can take the rest.
   consume.set_prefetch_count(std::min<std::uint32_t>(context_.client.receive_maximum,
                                                      context_.services.config.mqtt.prefetch));
   return message;
