@@ -74,10 +74,10 @@ routers:
     # Address for MQTT clients, with TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # mqtts_listen: 0.0.0.0:8883
-    # Address for MQTT over WebSocket at the path /ws, without TLS. By default there is none.
+    # Address for MQTT over WebSocket at /ws, /mqtt or /, without TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # web_mqtt_listen: 127.0.0.1:15675
-    # Address for MQTT over WebSocket at the path /ws, with TLS. By default there is none.
+    # Address for MQTT over WebSocket at /ws, /mqtt or /, with TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # web_mqtts_listen: 0.0.0.0:15676
     # Address for STOMP clients, without TLS. By default there is none.
@@ -86,10 +86,10 @@ routers:
     # Address for STOMP clients, with TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # stomps_listen: 0.0.0.0:61614
-    # Address for STOMP over WebSocket at the path /ws, without TLS. By default there is none.
+    # Address for STOMP over WebSocket at /ws or /, without TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # web_stomp_listen: 127.0.0.1:15674
-    # Address for STOMP over WebSocket at the path /ws, with TLS. By default there is none.
+    # Address for STOMP over WebSocket at /ws or /, with TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # web_stomps_listen: 0.0.0.0:15673
     # Address of the management API and the web console, without TLS. Beyond loopback it requires

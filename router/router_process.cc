@@ -85,9 +85,8 @@ std::shared_ptr<tcp::WebSocketOptions> websocket_options(const ClusterConfig& co
   // Any page can make a browser connect to its own machine, and present its user's certificate.
   const bool needs_password = config.security.require_login && !settings.allows_anonymous &&
                               !(listener.tls && config.tls.require_client_certificate);
-  if (options.allowed_origins.empty() && needs_password) {
-    options.allowed_origins = {"*"};
-  } else if (options.allowed_origins.empty()) {
+  if (options.allowed_origins.empty()) {
+    options.admits_foreign_pages = needs_password;
     options.allowed_origins = {"*://localhost", "*://localhost:*", "*://127.0.0.1",
                                "*://127.0.0.1:*"};
   }
@@ -276,6 +275,8 @@ Status RouterProcessImpl::start() {
   for (const ListenerConfig& listener : enabled_listeners(self_))
     SEGUE_RETURN_IF_ERROR(listen(listener));
   report_listeners();
+  for (const OpenLogin& login : logins_without_secret(config_, self_))
+    log_.warn("login_without_secret", {{"problem", login.problem}, {"advice", login.advice}});
   log_.info("router_started", {{"router", self_.id},
                                {"cluster", config_.cluster},
                                {"listen", clients_.bound_endpoint()},

@@ -62,6 +62,10 @@ std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
            "Where to keep the data if there is no configuration file (default: "
            "./segue-server-data)"},
           {"-c,--config", &arguments.config, "FILE", "A YAML file with one router and one node"},
+          {"--mqtt", &arguments.mqtt, "",
+           "Also serve MQTT, on port 1883 and over WebSocket on 15675"},
+          {"--stomp", &arguments.stomp, "",
+           "Also serve STOMP, on port 61613 and over WebSocket on 15674"},
           {"--log-level", &arguments.log_level, "LEVEL",
            "trace, debug, info, warn, error or off; overrides logging.level"},
           {"--definitions", &arguments.definitions, "FILE",

@@ -14,6 +14,7 @@ std::vector<CommandEntry> history_commands();
 CommandEntry route_command();
 CommandEntry trace_command();
 std::vector<CommandEntry> connection_commands();
+std::vector<CommandEntry> mqtt_commands();
 std::vector<CommandEntry> node_commands();
 CommandEntry router_remove_command();
 std::vector<CommandEntry> shard_commands();

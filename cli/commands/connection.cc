@@ -3,12 +3,11 @@
 
 #include <algorithm>
 #include <limits>
-#include <set>
 #include <string>
 #include <vector>
 
 #include "cli/commands/commands.h"
-#include "cli/connection/session.h"
+#include "cli/connection/clients_command.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/outcome.h"
 #include "cli/terminal/table_output.h"
@@ -48,6 +47,12 @@ std::string state_text(const v1::Throttle& throttle) {
                      throttle.node().empty() ? "" : " on ", throttle.node());
 }
 
+/// Returns the consumer's queue, followed by its STOMP destination if it has one.
+std::string consumer_source(const v1::ConsumerDescription& consumer) {
+  if (consumer.destination().empty()) return consumer.queue();
+  return fmt::format("{} ({})", consumer.queue(), consumer.destination());
+}
+
 std::string consumer_state(const v1::ConsumerDescription& consumer) {
   std::string state = consumer.held_ms() >= kStalledConsumerMs
                           ? "stalled for " + human_duration(consumer.held_ms())
@@ -67,23 +72,9 @@ Status list_publishers(RequestSender& sender, const v1::ListPublishers& wanted,
   return {};
 }
 
-/// Base class of the commands that list something of every router's clients.
-class ClientsCommand : public SessionCommand {
+/// Base class of the commands that name connections by their ids.
+class ConnectionCommand : public ClientsCommand {
  protected:
-  /// Calls `fetch`, and prints the text that `output` returns. If a router did not answer, names it
-  /// and returns a failure code.
-  int list(Console& console, client::Connection& connection, const std::string& what,
-           const std::function<Status(RequestSender&)>& fetch,
-           const std::function<std::string()>& output) {
-    std::set<std::string> missing;
-    const client::Status listed = run_listing(connection.admin(), fetch, &missing);
-    if (!listed) return report(console, what, listed.error());
-    console.write(output());
-    for (const std::string& router : missing)
-      console.note(fmt::format("segue: router {} did not answer, so its clients are missing",
-                               printable(router)));
-    return missing.empty() ? kExitOk : kExitRefused;
-  }
   /// Sets `session` to the session id of the connection `id`, or reports why it cannot.
   int resolve(Console& console, client::Connection& connection, const std::string& id,
               std::uint64_t& session) {
@@ -106,7 +97,7 @@ class ClientsCommand : public SessionCommand {
   }
 };
 
-class ConnectionList final : public ClientsCommand {
+class ConnectionList final : public ConnectionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     declare_json(options, "print a JSON array");
@@ -155,7 +146,7 @@ class ConnectionList final : public ClientsCommand {
                 {"CLIENT"}}};
 };
 
-class ConnectionShow final : public ClientsCommand {
+class ConnectionShow final : public ConnectionCommand {
  public:
   Status check(const OptionTable& /*options*/) override { return number_of(id_).status(); }
 
@@ -215,7 +206,7 @@ class ConnectionShow final : public ClientsCommand {
     }
     for (const v1::ConsumerDescription& consumer : consumers_)
       table.add(
-          {"consumes " + consumer.queue(),
+          {"consumes " + consumer_source(consumer),
            fmt::format("{}, {} unacked", consumer_state(consumer), grouped(consumer.unacked()))});
     return table.text();
   }
@@ -232,7 +223,7 @@ class ConnectionShow final : public ClientsCommand {
   v1::ListPublishersOk destinations_;
 };
 
-class ConnectionClose final : public ClientsCommand {
+class ConnectionClose final : public ConnectionCommand {
  public:
   Status check(const OptionTable& /*options*/) override { return number_of(id_).status(); }
 
@@ -342,8 +333,8 @@ class ConsumerList final : public ClientsCommand {
 
  private:
   void add_row(const v1::ConsumerDescription& consumer) {
-    table_.add({consumer.queue(), consumer.session().vhost(), connection_id(consumer.session()),
-                consumer_state(consumer),
+    table_.add({consumer_source(consumer), consumer.session().vhost(),
+                connection_id(consumer.session()), consumer_state(consumer),
                 consumer.prefetch_count() == 0 ? "-" : grouped(consumer.prefetch_count()),
                 grouped(consumer.unacked()), grouped(consumer.delivered()),
                 or_dash(consumer.session().client_name())});

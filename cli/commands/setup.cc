@@ -31,6 +31,8 @@ class ClusterInit final : public Command {
         init_.etcd,
         {"etcd", 0, "FILE",
          "use an existing etcd; FILE has the settings that belong under replication.etcd"});
+    options.flag(init_.mqtt, {"mqtt", 0, "", "also serve MQTT, over TCP, TLS and WebSocket"});
+    options.flag(init_.stomp, {"stomp", 0, "", "also serve STOMP, over TCP, TLS and WebSocket"});
     options.list(init_.removed, {"remove", 0, "HOST", "remove this machine; repeatable"});
     options.flag(init_.renew, {"renew", 0, "", "issue new certificates for all machines"});
     options.text(init_.user, {"user", 0, "NAME", "the administrator (default: admin)"});

@@ -33,6 +33,7 @@ std::vector<CommandEntry> all_commands() {
            history_commands(),
            {route_command(), trace_command()},
            connection_commands(),
+           mqtt_commands(),
        }},
       {"Set up and operate a cluster",
        {

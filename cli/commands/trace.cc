@@ -11,6 +11,8 @@
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
 #include "common/json/objects/monitoring_json.h"
+#include "common/names/mqtt_names.h"
+#include "common/names/mqtt_topics.h"
 #include "common/proto_helpers/listing.h"
 #include "common/text/enum_text.h"
 
@@ -21,8 +23,11 @@ namespace {
 constexpr int kTracePollMs = 200;
 
 std::string trace_line(const v1::TraceEvent& event) {
-  std::string place = "queue " + event.queue();
-  if (event.queue().empty()) {
+  std::string place = queue_text(event.queue());
+  if (!event.topic().empty()) {
+    place = fmt::format("{}topic {}", event.queue().empty() ? "" : place + ", ",
+                        in_quotes(event.topic(), kMaxTopicBytes));
+  } else if (event.queue().empty()) {
     place =
         fmt::format("{}, key {}",
                     event.exchange().empty() ? "default exchange" : "exchange " + event.exchange(),
@@ -42,8 +47,10 @@ std::string trace_line(const v1::TraceEvent& event) {
 class TraceCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
-    if (message_id_.empty() && !routing_key_ && header_.empty())
-      return usage_error("specify --message-id, --routing-key or --header");
+    if (message_id_.empty() && !routing_key_ && !topic_ && header_.empty())
+      return usage_error("specify --message-id, --routing-key, --topic or --header");
+    if (const Status valid = topic_ ? check_topic_filter(*topic_) : Status(); !valid)
+      return usage_error(valid.message());
     return duration_ <= std::chrono::hours(24) ? Status() : usage_error("--for may be at most 24h");
   }
 
@@ -52,6 +59,8 @@ class TraceCommand final : public SessionCommand {
     options.text(message_id_, {"message-id", 0, "ID", "follow messages with this message id"});
     options.text(routing_key_,
                  {"routing-key", 'k', "KEY", "follow messages with exactly this routing key"});
+    options.text(topic_,
+                 {"topic", 0, "FILTER", "follow messages whose MQTT topic matches this filter"});
     options.text(header_, {"header", 'H', "NAME[=VALUE]",
                            "follow messages with this string or integer header"});
     options.duration(duration_, {"for", 0, "DURATION", "how long to trace (default: 1m)"});
@@ -63,6 +72,7 @@ class TraceCommand final : public SessionCommand {
     v1::Trace& terms = *request.mutable_trace();
     terms.set_message_id(message_id_);
     if (routing_key_) terms.set_routing_key(*routing_key_);
+    terms.set_topic_filter(topic_.value_or(""));
     const std::size_t equals = header_.find('=');
     terms.set_header_name(header_.substr(0, equals));
     if (equals != std::string::npos) terms.set_header_value(header_.substr(equals + 1));
@@ -108,6 +118,7 @@ class TraceCommand final : public SessionCommand {
 
   std::string message_id_;
   std::optional<std::string> routing_key_;
+  std::optional<std::string> topic_;
   std::string header_;
   std::chrono::milliseconds duration_ = std::chrono::minutes(1);
   std::set<std::string> incomplete_;
@@ -126,6 +137,7 @@ CommandEntry trace_command() {
       "on standard error. Exits with 3 if no message matched.\n\n"
       "Examples:\n"
       "  segue trace --message-id order-1742\n"
+      "  segue trace --topic 'plant/+/cmd'\n"
       "  segue trace --header tenant=acme --for 10m --json\n",
       make_command<TraceCommand>};
 }

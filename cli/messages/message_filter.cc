@@ -9,6 +9,8 @@
 
 #include "cli/messages/field_values.h"
 #include "cli/terminal/table_output.h"
+#include "common/names/mqtt_topics.h"
+#include "segue/v1/types.pb.h"
 
 namespace segue::cli {
 
@@ -39,6 +41,14 @@ std::string text_of(std::string_view field, std::string_view exchange, std::stri
   if (field == "user-id") return properties.user_id;
   if (field == "app-id") return properties.app_id;
   return std::to_string(properties.priority);
+}
+
+/// Returns true if an MQTT client has published the message to this topic.
+bool has_topic(std::string_view routing_key, const client::Properties& properties,
+               std::string_view topic) {
+  v1::MqttProperties exact;
+  return properties.mqtt_encoding && exact.ParseFromString(*properties.mqtt_encoding) &&
+         topic_of_message(routing_key, exact.topic()) == topic;
 }
 
 // Formats a header value the way a user would type it.
@@ -153,7 +163,8 @@ bool MessageFilter::holds(const Condition& condition, std::string_view exchange,
                           std::string_view routing_key, const client::Properties& properties) {
   if (condition.field != "header" && condition.field != "reason") {
     const bool same =
-        text_of(condition.field, exchange, routing_key, properties) == condition.value;
+        text_of(condition.field, exchange, routing_key, properties) == condition.value ||
+        (condition.field == "routing-key" && has_topic(routing_key, properties, condition.value));
     return same != condition.negated;
   }
   const auto found = properties.headers.find(condition.field == "reason" ? "x-first-death-reason"

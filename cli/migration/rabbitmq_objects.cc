@@ -5,6 +5,7 @@
 
 #include "common/base/utf8.h"
 #include "common/catalog/limits.h"
+#include "common/catalog/users.h"
 #include "common/crypto/password.h"
 #include "common/json/objects/object_json.h"
 #include "common/rules/queue_arguments.h"
@@ -120,7 +121,7 @@ std::vector<RabbitMqObject> rabbitmq_objects(const Definitions& definitions,
       }
     } else {
       object.section = "permissions";
-      object.item = item_of(permission_json(operation.set_permission()));
+      object.item = item_of(permission_json(Users::with_user_name(operation.set_permission())));
     }
     if (!operation.has_declare_vhost() && !operation.has_set_user())
       object.item["vhost"] = defined.vhost;

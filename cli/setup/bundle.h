@@ -15,6 +15,8 @@ inline constexpr const char* kAuthorityFile = "cluster-ca.crt";
 /// A machine's certificate and key. They share a file, so that a renewal replaces both at once.
 inline constexpr const char* kMachineFile = "machine.pem";
 inline constexpr const char* kLoginFile = "cli.json";
+/// The administrator's password. The services get only its hash, through their environment.
+inline constexpr const char* kPasswordFile = "admin-password";
 /// The environment of the router and the node, and that of the etcd member if there is one.
 inline constexpr const char* kEnvironmentFile = "environment";
 inline constexpr const char* kEtcdFile = "etcd.env";

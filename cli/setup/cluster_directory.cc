@@ -20,6 +20,7 @@
 #include "common/config/config_security.h"
 #include "common/config/config_values.h"
 #include "common/config/default_broker.h"
+#include "common/config/listeners.h"
 #include "common/config/yaml_text.h"
 #include "common/crypto/password.h"
 #include "common/json/writer/json_output.h"
@@ -30,7 +31,7 @@ namespace segue::cli {
 
 namespace {
 
-constexpr const char* kPasswordFile = "admin-password";
+constexpr const char* kPasswordHashFile = "admin-password.hash";
 constexpr const char* kRouterPublicKeyFile = "router.key.pub";
 constexpr const char* kRetiredFile = "retired-ids";
 constexpr std::chrono::days kCertificateValidity{730};
@@ -65,6 +66,9 @@ class ClusterDirectory {
     SEGUE_RETURN_IF_ERROR(is_new_ ? start_layout() : load_layout());
     const JsonValue before = layout_;
     SEGUE_RETURN_IF_ERROR(change_machines());
+    const bool changes_nodes = is_new_ ? options_.from.has_value() : layout_ != before;
+    if (options_.mqtt) SEGUE_RETURN_IF_ERROR(enable_protocol("mqtt"));
+    if (options_.stomp) SEGUE_RETURN_IF_ERROR(enable_protocol("stomp"));
     if (is_new_ || layout_ != before) text_ = kLayoutHeader + yaml_text(layout_);
     SEGUE_RETURN_IF_ERROR(parse_layout(path(kConfigFile)));
     SEGUE_RETURN_IF_ERROR(check_exposure(config_));
@@ -74,7 +78,8 @@ class ClusterDirectory {
     // The configuration is saved after the secrets, because it marks the directory as complete.
     SEGUE_RETURN_IF_ERROR(save_layout());
     SEGUE_RETURN_IF_ERROR(save_bundles());
-    print_next_steps(is_new_ ? options_.from.has_value() : layout_ != before);
+    warn_of_anonymous_logins();
+    print_next_steps(changes_nodes);
     return {};
   }
 
@@ -199,6 +204,30 @@ class ClusterDirectory {
     return {};
   }
 
+  Status enable_protocol(std::string_view protocol) {
+    if (!anonymous_user(config_, protocol).empty()) {
+      return init_error(
+          fmt::format("--{0} would let anyone on the network log in without a password; remove "
+                      "{0}.anonymous_user first",
+                      protocol));
+    }
+    add_listeners(layout_, protocol);
+    return {};
+  }
+
+  void warn_of_anonymous_logins() const {
+    for (const char* protocol : {"mqtt", "stomp"}) {
+      if (!is_new_ || anonymous_user(config_, protocol).empty()) continue;
+      console_.note(fmt::format(
+          "segue: note: {0}.anonymous_user is set, so that protocol's listeners keep their "
+          "addresses "
+          "and get no TLS port; only the first machine has a listener on an address of its own",
+          protocol));
+    }
+    for (const OpenLogin& login : logins_without_secret(config_, config_.routers.front()))
+      console_.note(fmt::format("segue: warning: {}; {}", login.problem, login.advice));
+  }
+
   /// Creates the secrets that an interrupted run has not created already.
   Status create_secrets() const {
     ::mkdir(options_.directory.c_str(), 0700);
@@ -228,6 +257,12 @@ class ClusterDirectory {
     if (options_.password) SEGUE_RETURN_IF_ERROR(save(kPasswordFile, *options_.password + "\n"));
     SEGUE_ASSIGN_OR_RETURN(password, read_setup_file(path(kPasswordFile)));
     password_ = password.substr(0, password.find_first_of("\r\n"));
+    if (const Status valid = check_password(password_); !valid)
+      return init_error(fmt::format("{}: the password {}", path(kPasswordFile), valid.message()));
+    // Each new hash has another salt, which would change all bundles.
+    const Result<std::string> hash = read_setup_file(path(kPasswordHashFile));
+    password_hash_ = hash && verify_password(password_, *hash) ? *hash : hash_password(password_);
+    SEGUE_RETURN_IF_ERROR(save(kPasswordHashFile, password_hash_));
     SEGUE_ASSIGN_OR_RETURN(secret, read_secret_key(config_.security.router_key_file));
     SEGUE_RETURN_IF_ERROR(save(kRouterPublicKeyFile, "public " + public_key_of(secret) + "\n"));
     return save(kLoginFile, login_settings(std::filesystem::absolute(options_.directory), ""));
@@ -296,8 +331,8 @@ class ClusterDirectory {
     bundle.files[kMachineFile] = credentials;
     bundle.files[kLoginFile] = login_settings(kConfigDirectory, bundle.host);
     bundle.files[kEnvironmentFile] =
-        fmt::format("SEGUE_ADMIN_USER={}\nSEGUE_ADMIN_PASSWORD_FILE={}\n", json_quoted(user_),
-                    installed_path(kPasswordFile));
+        fmt::format("SEGUE_ADMIN_USER={}\nSEGUE_ADMIN_PASSWORD_HASH='{}'\n", json_quoted(user_),
+                    password_hash_);
     if (has_own_etcd(layout_) && etcd_members(config_).contains(node.id))
       bundle.files[kEtcdFile] = etcd_settings(config_, node);
     return bundle;
@@ -356,6 +391,7 @@ class ClusterDirectory {
   std::map<std::string, std::string> imported_;  // the files of --from and --etcd, by name
   std::string user_ = "admin";
   std::string password_;
+  std::string password_hash_;
 };
 
 }  // namespace

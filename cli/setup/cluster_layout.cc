@@ -30,21 +30,43 @@ std::string all_interfaces(const std::string& host) {
   return host.find(':') == std::string::npos ? "0.0.0.0" : "::";
 }
 
-/// Moves a router or node to `host`. Keeps its port, or uses `default_port` if it has none.
-void move_member(JsonValue& member, const std::string& host, const std::string& default_port) {
+std::string listen_key(const ListenerType& type) {
+  return fmt::format("{}_listen", type.name);
+}
+
+/// Returns the keys of the listeners at which clients need no password. They must never become
+/// reachable from more places than before.
+std::set<std::string> anonymous_listeners(const JsonValue& config) {
+  std::set<std::string> keys;
+  for (const ListenerType& type : listener_types()) {
+    const JsonValue::json_pointer user(fmt::format("/{}/anonymous_user", type.protocol));
+    if (config.contains(user) && !config[user].is_null() && config[user] != "")
+      keys.insert(listen_key(type));
+  }
+  return keys;
+}
+
+/// Returns true if a listener's address exists on only one machine.
+bool is_machine_address(const std::string& address) {
+  if (address.empty() || address.starts_with("ipc://") || address.find('$') != std::string::npos)
+    return false;
+  const std::string host = host_of(address);
+  return host != "0.0.0.0" && host != "::" && !is_local_endpoint(make_address("tcp://", host, "1"));
+}
+
+/// Moves a router or node to `host`. Keeps its port, or uses `default_port` if it has none. Does
+/// not change the listeners in `kept`.
+void move_member(JsonValue& member, const std::string& host, const std::string& default_port,
+                 const std::set<std::string>& kept = {}) {
   const std::string endpoint = setting_text(member["endpoint"]);
   const std::string port = endpoint.starts_with("tcp://") ? port_of(endpoint) : default_port;
   member["endpoint"] = make_address("tcp://", host, port);
   member["listen"] = make_address("tcp://", all_interfaces(host), port);
   for (auto& [key, value] : member.items()) {
-    if (!key.ends_with("_listen")) continue;
-    // An address of one machine does not exist on the others, unless it is a loopback address.
+    if (!key.ends_with("_listen") || kept.contains(key)) continue;
     const std::string address = setting_text(value);
-    if (address.empty() || address.starts_with("ipc://") ||
-        address.find('$') != std::string::npos ||
-        is_local_endpoint(make_address("tcp://", host_of(address), port))) {
-      continue;
-    }
+    const bool is_wildcard = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
+    if (!is_wildcard && !is_machine_address(address)) continue;
     value =
         make_address(key == "plain_listen" ? "tcp://" : "", all_interfaces(host), port_of(address));
   }
@@ -64,15 +86,16 @@ std::vector<std::string> machine_hosts(const JsonValue& config) {
 
 void place_single_broker(JsonValue& config, const ClusterConfig& broker, const std::string& host) {
   JsonValue& router = config["routers"][0];
-  move_member(router, host, "5680");
+  const std::set<std::string> anonymous = anonymous_listeners(config);
+  move_member(router, host, "5680", anonymous);
   const std::string everywhere = all_interfaces(host);
   for (const ListenerConfig& listener : enabled_listeners(broker.routers.front())) {
-    router[fmt::format("{}_listen", listener.name)] =
-        make_address("", everywhere, port_of(listener.address));
+    if (anonymous.contains(listen_key(listener))) continue;
+    router[listen_key(listener)] = make_address("", everywhere, port_of(listener.address));
     if (listener.tls) continue;
     // Each protocol in use also gets its listener with TLS.
     const ListenerType& secure = listener_type(fmt::format("{}s", listener.name));
-    set_default(router, fmt::format("{}_listen", secure.name).c_str(),
+    set_default(router, listen_key(secure).c_str(),
                 make_address("", everywhere, std::to_string(secure.port)));
   }
 
@@ -83,6 +106,16 @@ void place_single_broker(JsonValue& config, const ClusterConfig& broker, const s
   const std::uint64_t router_limit = broker.routers.front().memory_limit;
   if (node_limit != kAutoMemoryLimit && router_limit != kAutoMemoryLimit)
     node["memory_limit"] = format_size(node_limit + router_limit);
+}
+
+void add_listeners(JsonValue& config, std::string_view protocol) {
+  for (JsonValue& router : config["routers"]) {
+    for (const ListenerType& type : listener_types()) {
+      if (type.protocol != protocol) continue;
+      set_default(router, listen_key(type).c_str(),
+                  make_address("", all_interfaces(member_host(router)), std::to_string(type.port)));
+    }
+  }
 }
 
 void add_cluster_settings(JsonValue& config) {
@@ -112,12 +145,16 @@ void add_machine(JsonValue& config, const std::string& host, const std::set<std:
   std::size_t number = config["nodes"].size() + 1;
   while (used.contains(fmt::format("n{}", number)) || used.contains(fmt::format("r{}", number)))
     ++number;
+  const std::set<std::string> anonymous = anonymous_listeners(config);
   for (const char* list : {"routers", "nodes"}) {
     JsonValue member = config[list].front();
     member["id"] = fmt::format("{}{}", list[0], number);
     member.erase("zone");
     member.erase("data_dir");
-    move_member(member, host, list[0] == 'r' ? "5680" : "7411");
+    for (const std::string& key : anonymous) {
+      if (member.contains(key) && is_machine_address(setting_text(member[key]))) member.erase(key);
+    }
+    move_member(member, host, list[0] == 'r' ? "5680" : "7411", anonymous);
     config[list].push_back(std::move(member));
   }
 }

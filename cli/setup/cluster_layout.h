@@ -17,8 +17,12 @@ namespace segue::cli {
 std::vector<std::string> machine_hosts(const JsonValue& config);
 
 /// Turns a single broker into the first machine of a cluster, at `host`. `broker` is the parsed
-/// form of `config`. Opens the listeners for clients to the network, and adds TLS listeners.
+/// form of `config`. Opens the listeners for clients to the network, and adds TLS listeners. Leaves
+/// those of a protocol with an anonymous_user as they are.
 void place_single_broker(JsonValue& config, const ClusterConfig& broker, const std::string& host);
+
+/// Gives every router the protocol's listeners that it lacks, on all interfaces.
+void add_listeners(JsonValue& config, std::string_view protocol);
 
 /// Adds what `config` lacks of these: keys, required logins, the routers' certificate, and
 /// replication with three copies.

@@ -22,6 +22,7 @@
 #include "cli/terminal/exit_codes.h"
 #include "common/base/utf8.h"
 #include "common/certificates/certificate_expiry.h"
+#include "common/config/config_security.h"
 #include "common/config/config_values.h"
 #include "common/config/server_startup.h"
 #include "common/monitoring/cluster_health.h"
@@ -95,6 +96,7 @@ class Doctor {
     if (check_configuration()) {
       check_files();
       check_ports();
+      check_logins();
       check_peers();
       check_etcd();
       check_descriptors();
@@ -113,7 +115,12 @@ class Doctor {
   void problem(std::string_view check, const std::string& text, const std::string& remedy = "") {
     ++total_;
     ++problems_[check];
-    console_.write(fmt::format("PROBLEM  {:14}{}\n", check, printable(text)));
+    print_finding("PROBLEM", check, text, remedy);
+  }
+
+  void print_finding(std::string_view severity, std::string_view check, const std::string& text,
+                     const std::string& remedy) {
+    console_.write(fmt::format("{:9}{:14}{}\n", severity, check, printable(text)));
     if (!remedy.empty()) console_.write(fmt::format("{:23}remedy: {}\n", "", remedy));
     console_.flush();
   }
@@ -193,7 +200,8 @@ class Doctor {
       secrets.push_back(*password);
     }
     if (is_package())
-      secrets.insert(secrets.end(), {installed_path(kLoginFile), installed_path(kInstalledBundle)});
+      secrets.insert(secrets.end(), {installed_path(kLoginFile), installed_path(kPasswordFile),
+                                     installed_path(kInstalledBundle)});
     for (const std::string& path : needed) check_readable(path);
     for (const std::string& path : std::set(secrets.begin(), secrets.end())) {
       if (struct stat file{}; ::stat(path.c_str(), &file) == 0 && (file.st_mode & S_IROTH) != 0)
@@ -240,6 +248,15 @@ class Doctor {
     for (const RouterConfig& router : config_.routers) check_member(router, "router");
     for (const NodeConfig& node : config_.nodes) check_member(node, "node");
     finish("ports", fmt::format("listening on {}", fmt::join(checked, ", ")));
+  }
+
+  /// These are only warnings, because the configuration has asked for them.
+  void check_logins() {
+    for (const RouterConfig& router : config_.routers) {
+      if (!is_on_this_machine(router.endpoint)) continue;
+      for (const OpenLogin& login : logins_without_secret(config_, router))
+        print_finding("WARNING", "logins", login.problem, login.advice);
+    }
   }
 
   /// Shakes hands with every node, as a router would, and checks what the nodes reply.

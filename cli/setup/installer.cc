@@ -44,7 +44,7 @@ BrokerUse use_of(const ClusterConfig& broker) {
 }
 
 mode_t mode_of(const std::string& name) {
-  if (name == kLoginFile) return 0600;
+  if (name == kLoginFile || name == kPasswordFile) return 0600;
   return name == kAuthorityFile || name.ends_with(".pub") ? 0644 : 0640;
 }
 

@@ -36,6 +36,10 @@ class Pattern {
   /// Like compile(), but always uses PCRE2. Its programs match more slowly, but are small enough
   /// for each session to have its own.
   static Result<Pattern> compile_small(std::string_view expression);
+  /// Returns true for the usual ways to write an expression that matches any text.
+  static bool matches_everything(std::string_view expression) {
+    return expression == ".*" || expression == "^.*" || expression == ".*$" || expression == "^.*$";
+  }
 
   /// Returns the number of compiled instructions or the expression's length, whichever is larger.
   /// It measures both the memory of the pattern and its matching cost per input byte.

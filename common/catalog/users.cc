@@ -10,6 +10,7 @@ namespace segue {
 
 namespace {
 
+constexpr std::string_view kUserVariable = "{username}";
 constexpr std::string_view kClientIdVariable = "{client_id}";
 
 std::optional<Pattern> compiled(const std::string& expression) {
@@ -32,14 +33,13 @@ std::string literal_pattern(std::string_view text) {
 /// Replaces the variables of a topic permission. Without a client id, {client_id} stays as it is.
 std::string expand_variables(std::string_view expression, std::string_view user,
                              std::string_view vhost, std::string_view client_id) {
-  constexpr std::string_view kUser = "{username}";
   constexpr std::string_view kVhost = "{vhost}";
   std::string expanded;
   while (!expression.empty()) {
-    const bool is_user = expression.starts_with(kUser);
+    const bool is_user = expression.starts_with(kUserVariable);
     if (is_user || expression.starts_with(kVhost)) {
       expanded += literal_pattern(is_user ? user : vhost);
-      expression.remove_prefix((is_user ? kUser : kVhost).size());
+      expression.remove_prefix((is_user ? kUserVariable : kVhost).size());
     } else if (!client_id.empty() && expression.starts_with(kClientIdVariable)) {
       // An id with a wildcard would reach the topics of all other clients, so it matches nothing.
       const bool is_plain = client_id.find_first_of("*#+") == std::string_view::npos;
@@ -62,9 +62,23 @@ Result<Pattern> Users::compile_topic_pattern(std::string_view expression, std::s
   return Pattern::compile(expand_variables(expression, user, vhost, ""));
 }
 
+v1::PermissionDefinition Users::with_user_name(v1::PermissionDefinition permission) {
+  const std::string name = literal_pattern(permission.user());
+  for (std::string* pattern :
+       {permission.mutable_configure(), permission.mutable_write(), permission.mutable_read()}) {
+    // A pattern that has become too long is refused anyway, so stop its growth.
+    for (std::size_t at = pattern->find(kUserVariable);
+         at != std::string::npos && pattern->size() <= Pattern::kMaxBytes;
+         at = pattern->find(kUserVariable, at + name.size()))
+      pattern->replace(at, kUserVariable.size(), name);
+  }
+  return permission;
+}
+
 void Users::set(const v1::UserDefinition& user) {
   User& stored = users_[user.name()];
   stored.definition = user;
+  stored.hash = std::hash<std::string>()(user.SerializeAsString());
   stored.topics.clear();
   for (const v1::TopicPermission& topic : user.topic_permissions()) {
     const auto pattern = [&](const std::string& expression) {
@@ -73,7 +87,8 @@ void Users::set(const v1::UserDefinition& user) {
           expression.find(kClientIdVariable) == std::string::npos ? "" : expression};
     };
     stored.topics.emplace(std::pair(topic.vhost(), topic.exchange()),
-                          TopicPatterns{pattern(topic.write()), pattern(topic.read())});
+                          TopicPatterns{pattern(topic.write()), pattern(topic.read()),
+                                        !Pattern::matches_everything(topic.write())});
   }
 }
 
@@ -85,9 +100,10 @@ void Users::erase(std::string_view name) {
 void Users::set(const v1::PermissionDefinition& permission) {
   const auto user = users_.find(permission.user());
   if (user == users_.end()) return;
-  user->second.permissions[permission.vhost()] = {permission, compiled(permission.configure()),
-                                                  compiled(permission.write()),
-                                                  compiled(permission.read())};
+  const v1::PermissionDefinition expanded = with_user_name(permission);
+  user->second.permissions[permission.vhost()] = {
+      permission, compiled(expanded.configure()), compiled(expanded.write()),
+      compiled(expanded.read()), std::hash<std::string>()(permission.SerializeAsString())};
 }
 
 void Users::erase_permission(std::string_view vhost, std::string_view user) {
@@ -164,16 +180,37 @@ Pattern::Match Users::match(std::string_view user, std::string_view vhost, Right
   return result;
 }
 
+std::size_t Users::rights_hash(std::string_view user, std::string_view vhost) const {
+  const auto found = users_.find(user);
+  if (found == users_.end()) return 0;
+  const auto granted = found->second.permissions.find(vhost);
+  return found->second.hash ^
+         (granted == found->second.permissions.end() ? 0 : granted->second.hash);
+}
+
+const Users::TopicPatterns* Users::topic_patterns(const User& user, std::string_view vhost,
+                                                  std::string_view exchange) {
+  if (user.topics.empty() || user.definition.administrator()) return nullptr;
+  const auto found = user.topics.find({std::string(vhost), std::string(exchange)});
+  return found == user.topics.end() ? nullptr : &found->second;
+}
+
+bool Users::restricts_topics(std::string_view user, std::string_view vhost,
+                             std::string_view exchange) const {
+  const auto found = users_.find(user);
+  if (found == users_.end()) return true;
+  const TopicPatterns* const topic = topic_patterns(found->second, vhost, exchange);
+  return topic != nullptr && topic->restricts_writing;
+}
+
 bool Users::may_use_topic(std::string_view user, std::string_view vhost, Right right,
                           std::string_view exchange, std::string_view key,
                           std::string_view client_id, ClientPatterns& cache) const {
   const auto found = users_.find(user);
   if (found == users_.end()) return false;
-  const auto& topics = found->second.topics;
-  if (topics.empty() || found->second.definition.administrator()) return true;
-  const auto topic = topics.find({std::string(vhost), std::string(exchange)});
-  if (topic == topics.end()) return true;
-  const TopicPattern& granted = right == Right::kWrite ? topic->second.write : topic->second.read;
+  const TopicPatterns* const topic = topic_patterns(found->second, vhost, exchange);
+  if (topic == nullptr) return true;
+  const TopicPattern& granted = right == Right::kWrite ? topic->write : topic->read;
   // Matching only the start of a longer key could let a forbidden ending pass.
   if (!granted.compiled || key.size() > kMatchedNameBytes) return false;
   const Pattern* pattern = &*granted.compiled;

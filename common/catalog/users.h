@@ -33,6 +33,9 @@ class Users {
   static Result<Pattern> compile_topic_pattern(std::string_view expression, std::string_view user,
                                                std::string_view vhost);
 
+  /// Returns the permission with the user's name, as literal text, in place of {username}.
+  static v1::PermissionDefinition with_user_name(v1::PermissionDefinition permission);
+
   /// Adds or replaces a user. A topic pattern that fails to compile matches nothing.
   void set(const v1::UserDefinition& user);
   void erase(std::string_view name);
@@ -71,6 +74,12 @@ class Users {
   bool may_use_topic(std::string_view user, std::string_view vhost, Right right,
                      std::string_view exchange, std::string_view key, std::string_view client_id,
                      ClientPatterns& cache) const;
+  /// Returns true if a topic permission keeps the user from publishing to the exchange with some
+  /// key.
+  bool restricts_topics(std::string_view user, std::string_view vhost,
+                        std::string_view exchange) const;
+  /// Returns a hash that changes whenever the user's rights in the virtual host may have changed.
+  std::size_t rights_hash(std::string_view user, std::string_view vhost) const;
   /// Returns the Pattern::Work::total of all permission checks so far. A caller that checks many
   /// names watches its growth, and continues in a later loop iteration if it is large.
   std::int64_t work() const { return work_; }
@@ -83,6 +92,7 @@ class Users {
     std::optional<Pattern> configure;
     std::optional<Pattern> write;
     std::optional<Pattern> read;
+    std::size_t hash = 0;  // of `definition`
   };
   struct TopicPattern {
     Result<Pattern> compiled;
@@ -91,14 +101,19 @@ class Users {
   struct TopicPatterns {
     TopicPattern write;
     TopicPattern read;
+    bool restricts_writing;
   };
   struct User {
     v1::UserDefinition definition;
+    std::size_t hash = 0;                                                 // of `definition`
     std::map<std::pair<std::string, std::string>, TopicPatterns> topics;  // by vhost and exchange
     std::map<std::string, Permission, std::less<>> permissions;           // by virtual host
   };
 
   const Permission* permission(std::string_view user, std::string_view vhost) const;
+  /// Returns null if no topic permission restricts the user's access to the exchange.
+  static const TopicPatterns* topic_patterns(const User& user, std::string_view vhost,
+                                             std::string_view exchange);
 
   std::map<std::string, User, std::less<>> users_;
   mutable std::int64_t work_ = 0;

@@ -1,11 +1,13 @@
 #include "common/config/config_security.h"
 
 #include <fmt/format.h>
+#include <algorithm>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "common/base/utf8.h"
 #include "common/config/config_values.h"
 #include "common/config/listeners.h"
 #include "common/process/regular_file.h"
@@ -66,6 +68,41 @@ Status check_exposure(const ClusterConfig& config) {
         check_listener(node, !security.cluster_key_files.empty(), "security.cluster_key_file"));
   }
   return check_etcd_password(config.replication.etcd);
+}
+
+std::vector<OpenLogin> logins_without_secret(const ClusterConfig& config,
+                                             const RouterConfig& router) {
+  std::vector<OpenLogin> logins;
+  bool is_exposed = !is_local_endpoint(router.listen);
+  for (const ListenerConfig& listener : enabled_listeners(router)) {
+    if (listener.tls && listener.protocol != "http" && config.tls.require_client_certificate)
+      continue;
+    const bool is_local = is_local_endpoint("tcp://" + listener.address);
+    is_exposed |= !is_local;
+    const std::string_view user = anonymous_user(config, listener.protocol);
+    if (user.empty()) continue;
+    const std::string login = fmt::format("logs in at {}_listen {} as {}, without a password",
+                                          listener.name, listener.address, in_quotes(user));
+    if (!is_local) {
+      logins.push_back(
+          {"anyone who can connect " + login,
+           fmt::format("remove {}.anonymous_user, or listen on 127.0.0.1", listener.protocol)});
+    } else if (listener.websocket != nullptr &&
+               std::ranges::count(listener.websocket(config).allowed_origins, "*") > 0) {
+      logins.push_back(
+          {"any web page " + login,
+           fmt::format("list only your own origins in {}.allowed_origins", listener.protocol)});
+    }
+  }
+  if (is_exposed && config.security.allow_remote_guest) {
+    logins.push_back({"if the user 'guest' has its usual password, anyone who can connect logs in",
+                      "create another user, and remove security.allow_remote_guest"});
+  }
+  if (is_exposed && !config.security.require_login && !config.oauth.enabled()) {
+    logins.push_back({"while the cluster has no users, anyone who can connect is an administrator",
+                      "set security.require_login"});
+  }
+  return logins;
 }
 
 void warn_of_open_node_ports(const ClusterConfig& config, Logger& log) {

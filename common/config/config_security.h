@@ -1,5 +1,8 @@
 #pragma once
 
+#include <string>
+#include <vector>
+
 #include "common/base/status.h"
 #include "common/config/config.h"
 #include "common/process/logging.h"
@@ -10,6 +13,15 @@ namespace segue {
 /// required logins, or if etcd's password would leave the machine unencrypted. security.insecure
 /// allows both.
 Status check_exposure(const ClusterConfig& config);
+
+/// A way to log in from another machine, or from any web page, without knowing a secret.
+struct OpenLogin {
+  std::string problem;
+  std::string advice;
+};
+/// Returns the ways that the configuration allows at the router's listeners.
+std::vector<OpenLogin> logins_without_secret(const ClusterConfig& config,
+                                             const RouterConfig& router);
 
 /// Logs a warning if neither a key nor file permissions protect the port of some node. Call it once
 /// the cluster has users, because such a port bypasses their logins.

@@ -37,10 +37,10 @@ constexpr auto kListenerTypes = std::to_array<ListenerType>({
      .description = "Address for MQTT clients, with TLS."},
     {.name = "web_mqtt", .protocol = "mqtt", .reported_name = "http/web-mqtt",
      .aliases = {"webmqtt"}, .port = 15675, .websocket = mqtt_over_websocket,
-     .description = "Address for MQTT over WebSocket at the path /ws, without TLS."},
+     .description = "Address for MQTT over WebSocket at /ws, /mqtt or /, without TLS."},
     {.name = "web_mqtts", .protocol = "mqtt", .reported_name = "https/web-mqtt",
      .port = 15676, .tls = true, .websocket = mqtt_over_websocket,
-     .description = "Address for MQTT over WebSocket at the path /ws, with TLS."},
+     .description = "Address for MQTT over WebSocket at /ws, /mqtt or /, with TLS."},
 
     {.name = "stomp", .protocol = "stomp", .reported_name = "stomp", .port = 61613,
      .description = "Address for STOMP clients, without TLS."},
@@ -49,10 +49,10 @@ constexpr auto kListenerTypes = std::to_array<ListenerType>({
      .description = "Address for STOMP clients, with TLS."},
     {.name = "web_stomp", .protocol = "stomp", .reported_name = "http/web-stomp",
      .aliases = {"webstomp"}, .port = 15674, .websocket = stomp_over_websocket,
-     .description = "Address for STOMP over WebSocket at the path /ws, without TLS."},
+     .description = "Address for STOMP over WebSocket at /ws or /, without TLS."},
     {.name = "web_stomps", .protocol = "stomp", .reported_name = "https/web-stomp",
      .port = 15673, .tls = true, .websocket = stomp_over_websocket,
-     .description = "Address for STOMP over WebSocket at the path /ws, with TLS."},
+     .description = "Address for STOMP over WebSocket at /ws or /, with TLS."},
 
     {.name = "http", .protocol = "http", .reported_name = "http",
      .aliases = {"management", "httpapi"}, .port = 15672,
@@ -89,6 +89,11 @@ std::vector<ListenerConfig> enabled_listeners(const RouterConfig& router) {
 std::string listen_address(const RouterConfig& router, std::string_view name) {
   const auto found = router.listen_addresses.find(listener_type(name).name);
   return found == router.listen_addresses.end() ? "" : found->second;
+}
+
+std::string_view anonymous_user(const ClusterConfig& config, std::string_view protocol) {
+  if (protocol == "mqtt") return config.mqtt.anonymous_user;
+  return protocol == "stomp" ? config.stomp.anonymous_user : std::string_view();
 }
 
 bool uses_tls(const RouterConfig& router) {

@@ -53,6 +53,10 @@ std::vector<ListenerConfig> enabled_listeners(const RouterConfig& router);
 /// Returns the address of the router's listener `name`, or an empty string if it is disabled.
 std::string listen_address(const RouterConfig& router, std::string_view name);
 
+/// Returns the user as whom a protocol's clients log in without credentials, or "" if there is
+/// none.
+std::string_view anonymous_user(const ClusterConfig& config, std::string_view protocol);
+
 /// Returns true if one of the router's listeners needs a certificate.
 bool uses_tls(const RouterConfig& router);
 

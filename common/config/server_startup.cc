@@ -10,6 +10,7 @@
 
 #include "common/config/config_security.h"
 #include "common/config/default_broker.h"
+#include "common/config/listeners.h"
 #include "common/process/cgroup.h"
 
 namespace segue {
@@ -17,7 +18,8 @@ namespace segue {
 namespace {
 
 // docs/how-to/run-one-process.md shows a file with the same effect.
-Result<ClusterConfig> default_config(const std::string& data_dir) {
+Result<ClusterConfig> default_config(const ServerArguments& arguments) {
+  const std::string& data_dir = arguments.data_dir;
   SEGUE_ASSIGN_OR_RETURN(yaml, default_broker_yaml());
   SEGUE_ASSIGN_OR_RETURN(
       config, parse_cluster_config(yaml, "the default configuration", process_environment()));
@@ -37,6 +39,13 @@ Result<ClusterConfig> default_config(const std::string& data_dir) {
   node.endpoint = "ipc://@in-process";
   node.listen.clear();
   node.metrics_listen.clear();
+  for (const ListenerType& type : listener_types()) {
+    const bool is_wanted = (type.protocol == "mqtt" && arguments.mqtt) ||
+                           (type.protocol == "stomp" && arguments.stomp);
+    if (is_wanted && !type.tls)
+      config.routers.front().listen_addresses.emplace(type.name,
+                                                      fmt::format("127.0.0.1:{}", type.port));
+  }
   return config;
 }
 
@@ -70,6 +79,11 @@ Status check_server_arguments(ServerRole role, const ServerArguments& arguments)
       return Status(Code::kInvalidConfig,
                     "--data-dir excludes --config; set storage.data_dir in the file instead");
     }
+    if (!arguments.config.empty() && (arguments.mqtt || arguments.stomp)) {
+      return Status(Code::kInvalidConfig,
+                    "--mqtt and --stomp exclude --config; set the router's mqtt_listen or "
+                    "stomp_listen in the file instead");
+    }
   } else if (arguments.config.empty()) {
     return Status(Code::kInvalidConfig, "--config is required; see --help");
   } else if (arguments.id.empty() && !arguments.check) {
@@ -85,7 +99,7 @@ Status check_server_arguments(ServerRole role, const ServerArguments& arguments)
 
 Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments& arguments) {
   Result<ClusterConfig> config = arguments.config.empty()
-                                     ? default_config(arguments.data_dir)
+                                     ? default_config(arguments)
                                      : load_cluster_config(arguments.config, process_environment());
   if (!config) return config;
   const bool runs_both = role == ServerRole::kRouterAndNode;

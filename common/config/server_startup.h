@@ -18,7 +18,9 @@ struct ServerArguments {
   std::string data_dir;   // replaces storage.data_dir in the default configuration
   std::string id;         // id of the node or router to run; optional with --check
   std::string log_level;  // overrides logging.level unless empty
-  bool check = false;     // validate the configuration and exit
+  bool mqtt = false;      // these two add listeners to the default configuration
+  bool stomp = false;
+  bool check = false;  // validate the configuration and exit
 };
 
 /// Returns a usage error if an option that the role needs is missing, or an option is invalid.

@@ -143,8 +143,11 @@ std::string difference(const v1::UserDefinition& wanted, const v1::UserDefinitio
   return fmt::format("{}{}password_hash differs", text, text.empty() ? "" : "; ");
 }
 
-std::string difference(const v1::PermissionDefinition& wanted,
-                       const v1::PermissionDefinition& current) {
+std::string difference(const v1::PermissionDefinition& defined,
+                       const v1::PermissionDefinition& stored) {
+  // An export for RabbitMQ has the user's name in place of {username}, which grants the same.
+  const v1::PermissionDefinition wanted = Users::with_user_name(defined);
+  const v1::PermissionDefinition current = Users::with_user_name(stored);
   Differences differences;
   differences.add("configure", full_name(wanted.configure()), full_name(current.configure()));
   differences.add("write", full_name(wanted.write()), full_name(current.write()));

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/catalog/pattern.h"
 #include "common/json/reader/json_members.h"
 #include "common/monitoring/cluster_health.h"
 #include "common/routing/exchange_router.h"
@@ -45,11 +46,9 @@ std::string shovel_url(const JsonValue& shovel, const char* member) {
 }
 
 bool allows_everything(const v1::PermissionDefinition& permission) {
-  const auto matches_all = [](const std::string& pattern) {
-    return pattern == ".*" || pattern == "^.*$" || pattern == "^.*";
-  };
-  return matches_all(permission.configure()) && matches_all(permission.write()) &&
-         matches_all(permission.read());
+  return Pattern::matches_everything(permission.configure()) &&
+         Pattern::matches_everything(permission.write()) &&
+         Pattern::matches_everything(permission.read());
 }
 
 /// Returns how the object that `operation` creates behaves differently, or "" if it does not.

@@ -100,6 +100,11 @@ std::string_view find_group_id(std::string_view header) {
   return find_property(header, kGroupIdField);
 }
 
+std::string_view find_mqtt_topic(std::string_view header) {
+  return find_header_field(find_property(header, v1::Properties::kMqttFieldNumber),
+                           v1::MqttProperties::kTopicFieldNumber);
+}
+
 std::string_view find_header(std::string_view header, std::string_view name) {
   std::string_view found;
   const bool valid = each_entry(header, [&](std::string_view key, std::string_view value) {

@@ -17,6 +17,8 @@ std::string_view find_message_id(std::string_view header);
 std::string_view find_routing_key(std::string_view header);
 std::string_view find_correlation_id(std::string_view header);
 std::string_view find_group_id(std::string_view header);
+/// Returns v1::MqttProperties.topic. See topic_of_message().
+std::string_view find_mqtt_topic(std::string_view header);
 
 /// Returns the string or bytes value of the application header `name`, or the encoded FieldValue of
 /// an integer.

@@ -7,6 +7,7 @@
 
 #include "common/base/tenant_share.h"
 #include "common/messages/message_ids.h"
+#include "common/names/mqtt_topics.h"
 
 namespace segue {
 
@@ -19,9 +20,17 @@ constexpr std::size_t kMaxTracedTextBytes = 255;
 constexpr std::size_t kTracedBytesPerMessage = 256;
 constexpr std::int64_t kTraceEventCost = 10;
 
+std::string traced_topic(std::string_view header) {
+  return topic_of_message(find_routing_key(header), find_mqtt_topic(header));
+}
+
 bool is_traced(const v1::Trace& terms, std::string_view header) {
   if (!terms.message_id().empty() && find_message_id(header) != terms.message_id()) return false;
   if (terms.has_routing_key() && find_routing_key(header) != terms.routing_key()) return false;
+  if (!terms.topic_filter().empty() &&
+      (find_exchange(header) != terms.topic_exchange() ||
+       !filter_matches(terms.topic_filter(), traced_topic(header))))
+    return false;
   if (terms.header_name().empty()) return true;
   const std::string_view value = find_header(header, terms.header_name());
   return !value.empty() &&
@@ -85,6 +94,9 @@ void TraceTable::examine(std::string_view vhost, const MessageBatch& batch, std:
       if (!is_traced(trace.terms, header)) continue;
       budget_ -= kTraceEventCost;
       v1::TraceEvent event = event_about(header);
+      // A long topic is left out, because cutting it could leave invalid UTF-8.
+      if (!trace.terms.topic_filter().empty() && event.routing_key().size() < kMaxTracedTextBytes)
+        event.set_topic(traced_topic(header));
       on_match(trace, index, event);
     }
     trace.output.set_unexamined(trace.output.unexamined() + count - index);

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -38,6 +39,27 @@ inline constexpr std::int64_t kMqttCleanSessionExpiryMs = 60'500;
 
 inline bool is_mqtt_session_queue(std::string_view name) {
   return name.starts_with(kMqttSessionPrefix);
+}
+
+/// Returns the name of the queue that stores a client's session.
+inline std::string session_queue_name(std::string_view client_id) {
+  return std::string(kMqttSessionPrefix).append(client_id).append(kMqttSessionSuffix);
+}
+
+/// Returns the id of the client whose session a queue stores, or nullopt for any other queue.
+inline std::optional<std::string> mqtt_client_of(std::string_view queue) {
+  if (!is_mqtt_session_queue(queue) || !queue.ends_with(kMqttSessionSuffix)) return std::nullopt;
+  queue.remove_prefix(kMqttSessionPrefix.size());
+  queue.remove_suffix(kMqttSessionSuffix.size());
+  return std::string(queue);
+}
+
+/// Names a queue for people, such as "queue orders" or "MQTT client pump-7".
+inline std::string queue_text(const std::string& name) {
+  if (const auto client = mqtt_client_of(name)) return "MQTT client " + *client;
+  if (name.starts_with(kMqttSharePrefix))
+    return "MQTT group $share/" + name.substr(kMqttSharePrefix.size());
+  return "queue " + name;
 }
 
 inline bool is_internal_queue(std::string_view name) {

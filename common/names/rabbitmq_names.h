@@ -14,6 +14,17 @@ inline constexpr std::string_view kOriginalRouteHeader = "x-segue-route";
 /// The consumer argument that selects the start in a stream, and the header with a delivery's
 /// offset.
 inline constexpr std::string_view kStreamOffset = "x-stream-offset";
+/// The header with the number of a message's failed deliveries.
+inline constexpr char kDeliveryCountHeader[] = "x-delivery-count";
+/// The annotation in which AMQP 1.0 receivers get the entries of the header x-death.
+inline constexpr char kDeathsAnnotation[] = "x-opt-deaths";
+
+/// Returns true for a header in which the broker reports a message's history or position.
+inline bool is_broker_header(std::string_view name) {
+  return name == "x-death" || name.starts_with("x-first-death-") ||
+         name.starts_with("x-last-death-") || name == kDeathsAnnotation ||
+         name == kDeliveryCountHeader || name == kStreamOffset;
+}
 
 // Texts that explain unsupported RabbitMQ features. They appear in the warnings of a definitions
 // import and in the errors of a declare.

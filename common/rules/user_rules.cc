@@ -104,7 +104,8 @@ Status apply_topic_permissions(const CatalogState& state, const v1::UserChange& 
 
 }  // namespace
 
-Status check_patterns(const v1::PermissionDefinition& permission) {
+Status check_patterns(const v1::PermissionDefinition& wanted) {
+  const v1::PermissionDefinition permission = Users::with_user_name(wanted);
   for (const auto& [which, expression] :
        {std::pair("configure", &permission.configure()), std::pair("write", &permission.write()),
         std::pair("read", &permission.read())}) {

@@ -42,6 +42,8 @@ class Socket {
   virtual std::size_t undelivered_bytes() const { return 0; }
   /// Returns the addresses of the socket, which is a proxy's if there is one.
   virtual SocketEnds ends() const { return {}; }
+  /// Returns true if the client is a web page whose origin the listener does not list.
+  virtual bool is_foreign_page() const { return false; }
 };
 
 struct SocketEvent {

@@ -138,6 +138,7 @@ void WebSocket::read_upgrade(std::string_view& input) {
   UpgradeAnswer answer = answer_upgrade(std::exchange(partial_, {}), *options_);
   unwritten_ = answer.response.size();
   count_written(inner_.write(std::move(answer.response)));
+  is_foreign_page_ = answer.is_foreign_page;
   failure_ = std::move(answer.refusal);
   if (!failure_.empty()) return close(true);
   state_ = State::kOpen;

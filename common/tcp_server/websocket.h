@@ -33,6 +33,7 @@ class WebSocket final : public Socket {
   Duration input_age() const override { return inner_.input_age(); }
   std::size_t undelivered_bytes() const override { return inner_.undelivered_bytes(); }
   SocketEnds ends() const override;
+  bool is_foreign_page() const override { return is_foreign_page_; }
 
  private:
   enum class State { kUpgrading, kOpen, kClosed };
@@ -53,6 +54,7 @@ class WebSocket final : public Socket {
   const std::shared_ptr<const WebSocketOptions> options_;
   const std::function<void(SocketEvent&)>& handler_;
   State state_ = State::kUpgrading;
+  bool is_foreign_page_ = false;
   std::string failure_;  // not reported yet
 
   std::uint64_t allowed_ = 0;

@@ -61,10 +61,12 @@ UpgradeAnswer answer_upgrade(std::string_view request, const WebSocketOptions& o
       !lists_token(message, HeaderName::connection, "upgrade")) {
     return refuse_upgrade(kBadRequest, "this port accepts only WebSocket connections, at /ws");
   }
-  if (const std::string target(message.target()); target != "/ws" && !target.starts_with("/ws?")) {
-    // The query is not shown, because it may contain a token.
-    const std::string path = in_quotes(target.substr(0, target.find('?')));
-    return refuse_upgrade("404 Not Found", fmt::format("unknown path {}; connect to /ws", path));
+  // The query is not shown in errors, because it may contain a token.
+  const std::string path(message.target().substr(0, message.target().find('?')));
+  // Each of these is the default of some client libraries.
+  if (path != "/ws" && path != "/mqtt" && path != "/") {
+    return refuse_upgrade("404 Not Found",
+                          fmt::format("unknown path {}; connect to /ws", in_quotes(path)));
   }
   if (message[HeaderName::sec_websocket_version] != "13")
     return refuse_upgrade("426 Upgrade Required", "Sec-WebSocket-Version must be 13");
@@ -72,9 +74,11 @@ UpgradeAnswer answer_upgrade(std::string_view request, const WebSocketOptions& o
   if (base64_decode(key).value_or("").size() != 16)
     return refuse_upgrade(kBadRequest, "Sec-WebSocket-Key must be 16 bytes in base64");
   const std::string origin(message[HeaderName::origin]);
-  if (!origin.empty() && std::ranges::none_of(options.allowed_origins, [&](const auto& pattern) {
+  const bool is_foreign =
+      !origin.empty() && std::ranges::none_of(options.allowed_origins, [&](const auto& pattern) {
         return ::fnmatch(pattern.c_str(), origin.c_str(), FNM_CASEFOLD) == 0;
-      })) {
+      });
+  if (is_foreign && !options.admits_foreign_pages) {
     return refuse_upgrade("403 Forbidden", fmt::format("the origin {} is not allowed; add it to {}",
                                                        in_quotes(origin), options.origins_key));
   }
@@ -84,10 +88,11 @@ UpgradeAnswer answer_upgrade(std::string_view request, const WebSocketOptions& o
       accept_value(key);
   for (const std::string& subprotocol : options.subprotocols) {
     if (lists_token(message, HeaderName::sec_websocket_protocol, subprotocol))
-      return {fmt::format("{}\r\nSec-WebSocket-Protocol: {}\r\n\r\n", accepted, subprotocol)};
+      return {fmt::format("{}\r\nSec-WebSocket-Protocol: {}\r\n\r\n", accepted, subprotocol), "",
+              is_foreign};
   }
   if (options.is_text && message[HeaderName::sec_websocket_protocol].empty())
-    return {accepted + "\r\n\r\n"};
+    return {accepted + "\r\n\r\n", "", is_foreign};
   return refuse_upgrade(kBadRequest, fmt::format("Sec-WebSocket-Protocol must offer {}",
                                                  fmt::join(options.subprotocols, " or ")));
 }

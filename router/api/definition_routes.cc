@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/catalog/limits.h"
+#include "common/catalog/users.h"
 #include "common/definitions/definitions_export.h"
 #include "common/definitions/import_notes.h"
 #include "common/definitions/import_plan.h"
@@ -37,7 +38,7 @@ Reply export_definitions(Call& call) {
     JsonWriter users, vhosts, permissions, topics;
     const auto add_user = [&](const v1::UserDescription& user) {
       for (const auto& granted : user.permissions())
-        SEGUE_RETURN_IF_ERROR(add(permissions, permission_json(granted)));
+        SEGUE_RETURN_IF_ERROR(add(permissions, permission_json(Users::with_user_name(granted))));
       for (const auto& topic : user.definition().topic_permissions())
         SEGUE_RETURN_IF_ERROR(add(topics, topic_permission_json(user.definition().name(), topic)));
       return add(users, user_json(user.definition()));

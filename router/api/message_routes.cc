@@ -7,6 +7,7 @@
 #include "common/base/checksum.h"
 #include "common/json/reader/json_members.h"
 #include "common/messages/redrive.h"
+#include "common/names/mqtt_topics.h"
 #include "router/api/message_json.h"
 #include "router/api/routes.h"
 
@@ -167,7 +168,7 @@ Result<Step> browse_page(Call& call, std::uint64_t& after,
   return page.more() ? Step::kRetryLater : Step::kDone;
 }
 
-/// Returns true if the text occurs in the message's body, routing key, ids or headers.
+/// Returns true if the text occurs in the message's body, routing key, topic, ids or headers.
 bool contains_text(const Browsed& message, const std::string& text) {
   const v1::Properties& properties = message.header.properties();
   const auto has = [&](std::string_view field) {
@@ -175,6 +176,8 @@ bool contains_text(const Browsed& message, const std::string& text) {
            ::memmem(field.data(), field.size(), text.data(), text.size()) != nullptr;
   };
   return text.empty() || has(message.header.routing_key()) || has(properties.message_id()) ||
+         (properties.has_mqtt() &&
+          has(topic_of_message(message.header.routing_key(), properties.mqtt().topic()))) ||
          has(properties.correlation_id()) || has(message.body) ||
          has(json_of(properties.headers()));
 }

@@ -89,11 +89,12 @@ Reply explain_route(Call& call) {
 Reply collect_trace(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(body, call.body());
   Members members(body, "body");
-  members.only({"id", "message_id", "routing_key", "header", "header_value", "stop"});
+  members.only({"id", "message_id", "routing_key", "topic", "header", "header_value", "stop"});
   v1::Request request;
   v1::Trace& terms = *request.mutable_trace();
   terms.set_message_id(members.text("message_id", ""));
   if (members.has("routing_key")) terms.set_routing_key(members.text("routing_key"));
+  terms.set_topic_filter(members.text("topic", ""));
   terms.set_header_name(members.text("header", ""));
   terms.set_header_value(members.text("header_value", ""));
   terms.set_stop(members.boolean("stop", false));

@@ -1186,6 +1186,73 @@ paths:
         "200": {$ref: "#/components/responses/ImportReport"}
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
+  /mqtt/{vhost}/clients:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the MQTT clients that are connected or have a session
+      description: >-
+        Segue only. Sorted by client id, which `name` searches. Users see the sessions whose queues they may see, and
+        the connections that they may see.
+      parameters:
+        - {$ref: "#/components/parameters/name"}
+        - {$ref: "#/components/parameters/use_regex"}
+        - {$ref: "#/components/parameters/columns"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/MqttClientList"}
+        default: {$ref: "#/components/responses/Error"}
+  /mqtt/{vhost}/clients/{client}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {name: client, in: path, required: true, schema: {type: string}, description: The client id.}
+    get:
+      summary: Get an MQTT client with its subscriptions, will and diagnosis
+      responses:
+        "200": {$ref: "#/components/responses/MqttClient"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete an MQTT client's session, and close its connection
+      description: Requires configure permission on the session's queue.
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /mqtt/{vhost}/retained:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the retained MQTT messages that match a filter
+      description: Requires an administrator. A response can have few or no items although `more` is true.
+      parameters:
+        - {$ref: "#/components/parameters/after"}
+        - {$ref: "#/components/parameters/count"}
+        - {$ref: "#/components/parameters/truncate"}
+        - name: filter
+          in: query
+          schema: {type: string, default: "#"}
+          description: A topic or a filter. As in MQTT, a leading wildcard does not match topics that start with `$`.
+      responses:
+        "200": {$ref: "#/components/responses/Browsed"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Remove the retained MQTT message of one topic
+      description: Requires an administrator. Returns 404 if the topic has none.
+      parameters:
+        - {name: topic, in: query, required: true, schema: {type: string}}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /mqtt/{vhost}/route:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    post:
+      summary: Show where a message with an MQTT topic would go, without publishing it
+      description: For a filter, shows every subscription and binding that overlaps it.
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/TopicQuery"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Route"}
+        default: {$ref: "#/components/responses/Error"}
   /trace/{vhost}:
     parameters:
       - {$ref: "#/components/parameters/vhost"}
@@ -1534,6 +1601,15 @@ components:
           schema:
             oneOf:
               - {type: array, items: {$ref: "#/components/schemas/Exchange"}}
+              - {$ref: "#/components/schemas/Page"}
+    MqttClient: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/MqttClient"}}}}
+    MqttClientList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/MqttClient"}}
               - {$ref: "#/components/schemas/Page"}
     ConnectionList:
       description: OK
@@ -1947,6 +2023,8 @@ components:
         properties: {$ref: "#/components/schemas/Properties"}
         redelivered: {type: boolean}
         message_count: {type: integer, description: "Ready messages after this one."}
+        topic: {type: string, description: "Only for a retained MQTT message."}
+        qos: {type: integer, description: "Only for a retained MQTT message."}
         position: {type: string, description: "Only when browsing."}
         id: {type: string, description: "Only when browsing. Selects the message in a redrive."}
         death:
@@ -2136,6 +2214,7 @@ components:
       type: object
       properties:
         consumer_tag: {type: string}
+        destination: {type: string, description: "Only for a STOMP subscription."}
         client_name: {type: string}
         queue: {type: object, description: "Has name and vhost."}
         channel_details: {type: object, description: "Has connection_name, number, user, peer_host and peer_port."}
@@ -2449,6 +2528,59 @@ components:
         messages: {type: integer}
         rate: {type: number, description: "Messages per second, averaged over the last few seconds."}
         idle_ms: {type: integer, description: "The time since the last message."}
+    MqttClient:
+      description: >-
+        The members of the connection are null while the client is offline, or if the user may not see the connection.
+        A list omits `keep_alive_seconds` and the members after it.
+      type: object
+      properties:
+        client_id: {type: string}
+        vhost: {type: string}
+        connected: {type: boolean}
+        queue: {type: [string, "null"], description: "The session's queue, if it has one."}
+        kept: {type: boolean, description: "True if the session outlives its connection."}
+        session_expiry_seconds: {type: [integer, "null"], description: "Null if a kept session never expires."}
+        expires_in_ms: {type: [integer, "null"], description: "Only while the client is offline."}
+        messages: {type: [integer, "null"], description: "The backlog. Null if the queue's node is down."}
+        subscription_count: {type: integer}
+        connection: {type: [string, "null"], description: "The connection's name in /connections."}
+        user: {type: [string, "null"]}
+        peer_host: {type: [string, "null"]}
+        protocol: {type: [string, "null"]}
+        connected_at: {type: [integer, "null"], description: "In Unix milliseconds."}
+        keep_alive_seconds: {type: [integer, "null"]}
+        will:
+          type: [object, "null"]
+          properties:
+            topic: {type: string}
+            qos: {type: integer}
+            retain: {type: boolean}
+            delay_seconds: {type: integer}
+            payload_bytes: {type: integer}
+        subscriptions:
+          type: array
+          description: At most 1,000.
+          items:
+            type: object
+            properties:
+              filter: {type: string}
+              qos: {type: integer}
+              no_local: {type: boolean}
+              retain_as_published: {type: boolean}
+              suspended: {type: [string, "null"], description: "Why the subscription delivers nothing for now."}
+        messages_unacknowledged: {type: [integer, "null"]}
+        diagnosis:
+          type: object
+          properties:
+            cause:
+              enum: [none, unavailable, offline, no_subscriptions, refused_subscription, suspended_subscription,
+                     not_acknowledging, backlog]
+            text: {type: string, description: "The wording may change."}
+    TopicQuery:
+      type: object
+      required: [topic]
+      properties:
+        topic: {type: string, description: "An MQTT topic or filter."}
     RouteQuery:
       type: object
       properties:
@@ -2460,6 +2592,7 @@ components:
         queues: {type: integer, description: "The queues that would receive the message."}
         truncated: {type: boolean, description: "True if there are more than 200 steps."}
         steps: {type: array, items: {$ref: "#/components/schemas/RouteStep"}}
+        may_be_topic: {type: boolean, description: "True if the exchange is MQTT's and the routing key has a slash."}
     RouteStep:
       description: One exchange or queue. A dead_letter step is taken only if its queue dead-letters the message.
       type: object
@@ -2470,14 +2603,18 @@ components:
         name: {type: string}
         hidden: {type: boolean, description: "True if the user may not see the object. Its name is then empty."}
         key: {type: string, description: "The binding's key, or the routing key of the message or dead letter."}
-        note: {type: string, description: "Why the path ends here, if that is not obvious."}
+        filter: {type: string, description: "The binding's MQTT filter, if it is a subscription."}
+        client_id: {type: string, description: "The MQTT client, if the queue is a session's."}
+        note: {type: string, description: "Why the path ends here, if that is not obvious, or a remark on a queue."}
     Trace:
-      description: Needs message_id, routing_key or header in every request. A message must match all that are set.
+      description: >-
+        Needs message_id, routing_key, topic or header in every request. A message must match all that are set.
       type: object
       properties:
         id: {type: string, description: "From the previous response. Omit it to start a trace."}
         message_id: {type: string}
         routing_key: {type: string}
+        topic: {type: string, description: "An MQTT topic or filter."}
         header: {type: string, description: "A header's name."}
         header_value: {type: string, description: "By default, any value matches."}
         stop: {type: boolean}
@@ -2501,7 +2638,9 @@ components:
         message_id: {type: string}
         exchange: {type: string}
         routing_key: {type: string}
+        topic: {type: string, description: "The message's MQTT topic, if it has one."}
         queue: {type: string, description: "Empty for a publish."}
+        client_id: {type: string, description: "The MQTT client, if the queue is a session's."}
         connection: {type: [string, "null"], description: "The publisher's or the consumer's connection."}
         client: {type: string, description: "Describes that connection, if it is still open."}
         detail: {type: string, description: "For example the reason for a discard."}

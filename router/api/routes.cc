@@ -27,7 +27,7 @@ Routes all_routes() {
   for (const Routes& group :
        {queue_routes(), exchange_routes(), policy_routes(), vhost_routes(), user_routes(),
         definition_routes(), connection_routes(), cluster_routes(), health_routes(),
-        storage_routes(), monitoring_routes()}) {
+        storage_routes(), monitoring_routes(), mqtt_routes()}) {
     routes.insert(routes.end(), group.begin(), group.end());
   }
   return routes;

@@ -34,6 +34,7 @@ Routes cluster_routes();
 Routes health_routes();
 Routes storage_routes();
 Routes monitoring_routes();
+Routes mqtt_routes();
 
 // ---- helpers for their handlers
 

@@ -10,7 +10,9 @@
 #include "common/catalog/catalog_state.h"
 #include "common/catalog/user_tags.h"
 #include "common/names/mqtt_names.h"
+#include "common/names/rabbitmq_names.h"
 #include "common/names/reply_queue.h"
+#include "common/proto_helpers/mqtt_binding.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"
 #include "router/base/errors.h"
@@ -174,20 +176,87 @@ bool targets_reply_queue(const CatalogState& catalog, const std::string& vhost,
   return has_secret_name(catalog, vhost, queue) && catalog.bindings_to(vhost, queue).empty();
 }
 
+/// Returns true for a topic exchange, and for a missing exchange, which may yet be declared as one.
+bool may_have_topics(const CatalogState& catalog, const std::string& vhost,
+                     const std::string& exchange) {
+  if (exchange.empty()) return false;
+  const v1::ExchangeDefinition* const found = catalog.find_exchange(vhost, exchange);
+  return found == nullptr || routing_type(found->type(), found->arguments()) == "topic";
+}
+
 /// Checks the routing key of a publish (kWrite) or a binding (kRead) against topic permissions.
 Status check_topic(const CatalogState& catalog, const Rights& user, const std::string& vhost,
                    Right right, const std::string& exchange, const std::string& key) {
-  if (user.may_use_topic(vhost, right, exchange, key)) return {};
-  const v1::ExchangeDefinition* const found = catalog.find_exchange(vhost, exchange);
-  if (found != nullptr && routing_type(found->type(), found->arguments()) != "topic") return {};
+  if (user.may_use_topic(vhost, right, exchange, key) || !may_have_topics(catalog, vhost, exchange))
+    return {};
   const char* const permission = right == Right::kWrite ? "write" : "read";
   const std::string object =
       fmt::format("topic {} in exchange {}", in_quotes(key), in_quotes(exchange));
+  const std::string mqtt_name =
+      user.dialect().uses_internal_queues ? " (in MQTT " + in_quotes(guess_filter(key)) + ")" : "";
   const Status error = refused(
-      fmt::format("user {} has no {} permission for {} in virtual host {}; an administrator can "
+      fmt::format("user {} has no {} permission for {}{} in virtual host {}; an administrator can "
                   "grant it (segue permission set --exchange)",
-                  in_quotes(user.name()), permission, object, in_quotes(vhost)));
+                  in_quotes(user.name()), permission, object, mqtt_name, in_quotes(vhost)));
   return with_cause(error, Cause::NO_PERMISSION, {object, in_quotes(user.name()), permission});
+}
+
+/// Checks a new route into an exchange, on which messages keep the keys that their publishers
+/// chose. It would let the user publish any topic. `route` names it in the error.
+Status check_open_route(const CatalogState& catalog, const Rights& user, const std::string& vhost,
+                        const std::string& exchange, std::string_view route) {
+  if (!user.restricts_topics(vhost, exchange) || !may_have_topics(catalog, vhost, exchange))
+    return {};
+  return refused(fmt::format(
+      "user {} may write only some topics of exchange {} in virtual host {}, and {} could carry "
+      "any topic; an administrator can create it instead",
+      in_quotes(user.name()), in_quotes(exchange), in_quotes(vhost), route));
+}
+
+Status check_alternate_exchange(const CatalogState& catalog, const Rights& user,
+                                const std::string& vhost, const v1::ExchangeDeclare& declare) {
+  const auto alternate = string_argument(declare.arguments(), kAlternateExchange);
+  if (!alternate) return {};
+  PermissionCheck rights(user, vhost);
+  SEGUE_RETURN_IF_ERROR(
+      rights.exchange(Right::kRead, declare.name()).publish(*alternate, "").status());
+  const v1::ExchangeDefinition* const current = catalog.find_exchange(vhost, declare.name());
+  if (current != nullptr && string_argument(current->arguments(), kAlternateExchange) == alternate)
+    return {};
+  return check_open_route(catalog, user, vhost, *alternate, "an alternate-exchange argument");
+}
+
+Status check_dead_letter_exchange(const CatalogState& catalog, const Rights& user,
+                                  const std::string& vhost, const v1::QueueDeclare& declare) {
+  const auto route_of = [](const auto& queue) {
+    return std::pair(string_argument(queue.arguments(), kDeadLetterExchange.name),
+                     string_argument(queue.arguments(), kDeadLetterRoutingKey.name));
+  };
+  const auto [exchange, key] = route_of(declare);
+  if (!exchange) return {};
+  PermissionCheck rights(user, vhost);
+  SEGUE_RETURN_IF_ERROR(
+      rights.queue(Right::kRead, declare.name()).publish(*exchange, key.value_or("")).status());
+  const v1::QueueDefinition* const current = catalog.find_queue(vhost, declare.name());
+  if (current != nullptr && route_of(*current) == route_of(declare)) return {};
+  // A key that is empty or not a string may leave the messages their own keys.
+  if (key && !key->empty())
+    return check_topic(catalog, user, vhost, Right::kWrite, *exchange, *key);
+  return check_open_route(catalog, user, vhost, *exchange,
+                          "an x-dead-letter-exchange without x-dead-letter-routing-key");
+}
+
+Status check_exchange_binding(const CatalogState& catalog, const Rights& user,
+                              const std::string& vhost, const v1::Bind& bind) {
+  if (bind.to_exchange().empty()) return {};
+  v1::BindingDefinition binding;
+  binding.set_vhost(vhost);
+  binding.set_exchange(bind.exchange());
+  binding.set_to_exchange(bind.to_exchange());
+  binding.set_routing_key(bind.routing_key());
+  *binding.mutable_arguments() = bind.arguments();
+  if (catalog.find_binding(binding) != nullptr) return {};
+  return check_open_route(catalog, user, vhost, bind.to_exchange(), "a binding to it");
 }
 
 /// Returns true if the change only replaces the password with which the user can log in.
@@ -319,8 +388,8 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
   return refusal;
 }
 
-bool remove_untrusted_deaths(const Users& users, const Principal& principal,
-                             const std::string& vhost, v1::MessageHeader& header) {
+bool remove_untrusted_history(const Users& users, const Principal& principal,
+                              const std::string& vhost, v1::MessageHeader& header) {
   const Rights user(users, principal);
   if (user.is_anonymous() || header.properties().headers().empty()) return false;
   auto& fields = *header.mutable_properties()->mutable_headers();
@@ -328,9 +397,9 @@ bool remove_untrusted_deaths(const Users& users, const Principal& principal,
   for (auto field = fields.begin(); field != fields.end();) {
     const std::string_view name = field->first;
     // x-death also holds routing keys, which can lead to any queue.
-    const bool untrusted =
-        name == "x-death" || ((name == "x-first-death-queue" || name == "x-last-death-queue") &&
-                              !user.may(vhost, Right::kWrite, field->second.string_value()));
+    const bool untrusted = name == "x-death" || name == kDeliveryCountHeader ||
+                           ((name == "x-first-death-queue" || name == "x-last-death-queue") &&
+                            !user.may(vhost, Right::kWrite, field->second.string_value()));
     if (untrusted && may_write_to_every_queue(user, vhost)) return false;
     field = untrusted ? fields.erase(field) : std::next(field);
   }
@@ -342,6 +411,14 @@ Status check_read_access(const Users& users, const Principal& principal,
   const Rights user(users, principal);
   SEGUE_RETURN_IF_ERROR(check_unexpired(principal));
   return PermissionCheck(user, queue.vhost()).queue(Right::kRead, queue.name()).status();
+}
+
+Status check_subscription(const CatalogState& catalog, const Principal& principal,
+                          const std::string& vhost, const std::string& exchange,
+                          const std::string& key) {
+  const Rights user(catalog.users(), principal);
+  SEGUE_RETURN_IF_ERROR(PermissionCheck(user, vhost).exchange(Right::kRead, exchange).status());
+  return check_topic(catalog, user, vhost, Right::kRead, exchange, key);
 }
 
 bool Visibility::everything() const {
@@ -388,13 +465,8 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
     case v1::Request::kExchangeDeclare: {
       const v1::ExchangeDeclare& declare = request.exchange_declare();
       if (declare.passive()) return rights.inspect_exchange(declare.name());
-      rights.exchange(Right::kConfigure, declare.name());
-      // Setting an alternate exchange needs read permission on the declared exchange and write
-      // permission on the alternate.
-      if (const auto alternate = string_argument(declare.arguments(), kAlternateExchange)) {
-        rights.exchange(Right::kRead, declare.name()).publish(*alternate, "");
-      }
-      return rights.status();
+      SEGUE_RETURN_IF_ERROR(rights.exchange(Right::kConfigure, declare.name()).status());
+      return check_alternate_exchange(catalog, user, vhost, declare);
     }
     case v1::Request::kExchangeDelete:
       return rights.exchange(Right::kConfigure, request.exchange_delete().name()).status();
@@ -402,19 +474,18 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
       const v1::QueueDeclare& declare = request.queue_declare();
       if (user.may_use_internal(declare.name())) return {};
       if (declare.passive()) return rights.inspect_queue(declare.name());
-      rights.queue(Right::kConfigure, declare.name());
-      if (const auto dead_letters =
-              string_argument(declare.arguments(), kDeadLetterExchange.name)) {
-        const auto key = string_argument(declare.arguments(), kDeadLetterRoutingKey.name);
-        rights.queue(Right::kRead, declare.name()).publish(*dead_letters, key.value_or(""));
-      }
-      return rights.status();
+      SEGUE_RETURN_IF_ERROR(rights.queue(Right::kConfigure, declare.name()).status());
+      return check_dead_letter_exchange(catalog, user, vhost, declare);
     }
     case v1::Request::kQueueDelete:
       return rights.queue(Right::kConfigure, request.queue_delete().name()).status();
     case v1::Request::kBind:
-      return check_binding(catalog, user, vhost, request.bind());
+      SEGUE_RETURN_IF_ERROR(check_binding(catalog, user, vhost, request.bind()));
+      return check_exchange_binding(catalog, user, vhost, request.bind());
     case v1::Request::kUnbind:
+      // An MQTT client may end a subscription to which it has lost the right.
+      if (user.dialect().uses_internal_queues)
+        return rights.queue(Right::kWrite, request.unbind().queue()).status();
       return check_binding(catalog, user, vhost, request.unbind());
     case v1::Request::kQueuePurge:
       return rights.queue(Right::kRead, request.queue_purge().name()).status();

@@ -35,12 +35,17 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
                                              const std::string& vhost,
                                              const v1::MessageHeader& header);
 /// Removes the dead-letter headers that could make `segue move` send the message to a queue to
-/// which its publisher may not write. Returns true if it removed any.
-bool remove_untrusted_deaths(const Users& users, const Principal& user, const std::string& vhost,
-                             v1::MessageHeader& header);
+/// which its publisher may not write, and a delivery count that such a publisher has set. Returns
+/// true if it removed any.
+bool remove_untrusted_history(const Users& users, const Principal& user, const std::string& vhost,
+                              v1::MessageHeader& header);
 /// Checks that the user may receive and settle the queue's messages.
 Status check_read_access(const Users& users, const Principal& user,
                          const v1::QueueDefinition& queue);
+/// Checks that the user may receive the exchange's messages through a binding with this key.
+Status check_subscription(const CatalogState& catalog, const Principal& user,
+                          const std::string& vhost, const std::string& exchange,
+                          const std::string& key);
 
 /// Decides which names may be revealed to a user. The arguments must outlive this object.
 class Visibility {

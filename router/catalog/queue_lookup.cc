@@ -51,6 +51,7 @@ v1::QueueDescription QueueLookup::describe(const v1::QueueDefinition& queue) con
   description.set_exclusive(queue.exclusive());
   description.set_auto_delete(queue.auto_delete());
   description.set_had_exclusive_consumer(queue.had_exclusive_consumer());
+  description.set_bindings(catalog_.state().bindings_to(queue.vhost(), queue.name()).size());
   *description.mutable_arguments() = queue.arguments();
   if (const v1::VhostDefinition* vhost = catalog_.state().find_vhost(queue.vhost())) {
     *description.mutable_implied_arguments() = implied_arguments(queue, *vhost);

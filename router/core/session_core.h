@@ -107,6 +107,7 @@ class SessionCore {
   }
   /// See InflightPublishes::has_full_disk().
   bool has_full_disk(ShardId shard) const { return paths_.publish.shards().has_full_disk(shard); }
+  TraceTable& traces() const { return paths_.publish.traces(); }
   const VhostUsage& vhost_usage() const { return paths_.publish.usage(); }
   /// Returns the error that a message with this header is certain to be rejected with, if any.
   std::optional<v1::Error> check_publish(const Session& session,

@@ -60,6 +60,7 @@ struct Consumer {
   /// These are kept only for listings. `arguments` is a serialized FieldTable.
   std::string tag;
   std::string arguments;
+  std::string destination;
   std::uint32_t prefetch_count = 0;
   bool direct_reply = false;  // needs no permission on its queue
   bool is_cancelled = false;  // by the client, which can still settle its deliveries

@@ -41,7 +41,7 @@ void continue_at(std::uint64_t offset, Subscription& subscription) {
 }
 
 std::size_t metadata_bytes_of(const Consumer& consumer, const v1::Subscribe& terms) {
-  std::size_t bytes = consumer.tag.size() + consumer.arguments.size();
+  std::size_t bytes = consumer.tag.size() + consumer.arguments.size() + consumer.destination.size();
   for (const std::string& filter : terms.stream().filters())
     bytes += sizeof(std::string) + filter.size();
   return bytes;
@@ -56,8 +56,13 @@ std::uint64_t unwritten_count(const Consumer& consumer) {
 
 /// Copies the consumer's settings that only listings use.
 void keep_for_listings(const v1::Consume& consume, Consumer& consumer) {
-  consumer.tag = consume.tag().substr(0, kMaxTagBytes);
-  while (!is_utf8(consumer.tag)) consumer.tag.pop_back();
+  const auto shortened = [](const std::string& text) {
+    std::string start = text.substr(0, kMaxTagBytes);
+    while (!is_utf8(start)) start.pop_back();
+    return start;
+  };
+  consumer.tag = shortened(consume.tag());
+  consumer.destination = shortened(consume.destination());
   std::size_t bytes = 0;
   for (const auto& [name, value] : consume.arguments()) bytes += name.size() + value.ByteSizeLong();
   if (bytes > kMaxListedArgumentBytes) return;

@@ -70,6 +70,12 @@ void Authenticator::log_in(SessionId id, Credentials credentials, Callback callb
                            "user 'guest' can log in only from the router's own host; create "
                            "another user, or set security.allow_remote_guest"));
   }
+  if (credentials.user == kGuestUser && credentials.is_foreign_page) {
+    record_other_failure(credentials);
+    return callback(Status(Code::kAccessRefused,
+                           "user 'guest' cannot log in from a web page of another origin; create "
+                           "another user, or add the origin to the protocol's allowed_origins"));
+  }
   if (credentials.has_certificate || credentials.verified || credentials.is_default_user)
     return callback(check_known_user(id, credentials));
   if (const Status possible = check_possible(credentials); !possible) {

@@ -18,6 +18,8 @@ struct Credentials {
   bool is_default_user = false;
   /// The port to which the client has connected, or 0. The listeners' logins take turns.
   std::uint16_t listener = 0;
+  /// True for a web page of a foreign origin. Its address is that of the browser that shows it.
+  bool is_foreign_page = false;
 };
 
 }  // namespace segue::router

@@ -9,6 +9,9 @@
 #include <vector>
 
 #include "common/base/utf8.h"
+#include "common/names/mqtt_names.h"
+#include "common/names/mqtt_topics.h"
+#include "common/proto_helpers/mqtt_binding.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
@@ -25,6 +28,10 @@ constexpr int kMaxRouteSteps = 200;
 /// Limits the bindings of one queue or exchange that are searched for a key to show.
 constexpr std::size_t kMaxSearchedBindings = 50;
 constexpr std::uint64_t kSearchedBindingWork = 300;
+/// The work of comparing a binding key with a filter: a constant, plus a part of their sizes'
+/// product.
+constexpr std::uint64_t kOverlapWork = 60;
+constexpr std::uint64_t kOverlapBytesPerWork = 16;
 constexpr std::size_t kMaxExplainedHeaderBytes = 16 << 10;
 
 }  // namespace
@@ -33,12 +40,14 @@ constexpr std::size_t kMaxExplainedHeaderBytes = 16 << 10;
 class RouteExplainer::Explanation {
  public:
   Explanation(RequestContext request, const v1::MessageHeader& header, CatalogView& catalog,
-              RoutingBudget& budget)
+              RoutingBudget& budget, bool may_be_topic)
       : context(std::move(request)),
         catalog_(catalog),
         state_(catalog.state()),
         budget_(budget),
-        header_(header) {
+        header_(header),
+        topic_(header_.properties().mqtt().topic()) {
+    route_.set_may_be_topic(may_be_topic);
     add_exchange(0, v1::RouteStep::VIA_PUBLISH, header.exchange(), header.routing_key());
     walk_.record_hops(kMaxRouteSteps);
   }
@@ -51,7 +60,8 @@ class RouteExplainer::Explanation {
       const v1::RouteStep::Via via = route_.steps(next_).via();
       const bool is_entry =
           via == v1::RouteStep::VIA_PUBLISH || via == v1::RouteStep::VIA_DEAD_LETTER;
-      if (is_entry && follow_exchange() == Step::kRetryLater) return Step::kRetryLater;
+      if (is_entry && (is_filter() ? follow_filter() : follow_exchange()) == Step::kRetryLater)
+        return Step::kRetryLater;
       const std::int64_t before = state_.users().work();
       if (complete_step(visible) == Step::kRetryLater) return Step::kRetryLater;
       budget_.spend(static_cast<std::uint64_t>(state_.users().work() - before));
@@ -65,6 +75,9 @@ class RouteExplainer::Explanation {
   const RequestContext context;
 
  private:
+  /// Returns true if the request is about a topic filter instead of one message.
+  bool is_filter() const { return has_wildcard(topic_); }
+
   /// A dead letter that gets a new routing key loses the keys of CC and BCC.
   RoutedMessage message_with(const std::string& key) const {
     return {key, header_.properties(),
@@ -133,6 +146,35 @@ class RouteExplainer::Explanation {
     return Step::kDone;
   }
 
+  /// Adds a step for each binding that some topic of the filter would pass. They are not followed
+  /// further, because that depends on the topic. Returns kRetryLater if the budget ran out.
+  Step follow_filter() {
+    const std::set<std::uint64_t>& numbers =
+        state_.bindings_from(context.vhost(), header_.exchange());
+    for (auto number = numbers.upper_bound(last_binding_); number != numbers.end(); ++number) {
+      if (budget_.exhausted()) return Step::kRetryLater;
+      const v1::BindingDefinition& binding = *state_.find_binding(last_binding_ = *number);
+      const std::string& key = binding.routing_key();
+      budget_.spend(kOverlapWork + key.size() * topic_.size() / kOverlapBytesPerWork);
+      const std::string filter = stored_filter(key, binding.arguments());
+      const bool overlaps =
+          filter.empty() ? keys_overlap(key, header_.routing_key())
+                         : keys_overlap(level_key_of_topic(filter), level_key_of_topic(topic_));
+      if (!overlaps || key == kMqttMembershipKey) continue;
+      const bool is_queue = binding.to_exchange().empty();
+      if (is_queue) overlapping_.insert(state_.find_queue(context.vhost(), binding.queue())->id());
+      if (is_queue ? add(0, v1::RouteStep::VIA_BINDING, "queue", binding.queue(), key)
+                   : add_exchange(0, v1::RouteStep::VIA_BINDING, binding.to_exchange(), key)) {
+        v1::RouteStep& step = *route_.mutable_steps()->rbegin();
+        step.set_key(key);
+        step.set_filter(filter);
+        matched_.insert(0);
+      }
+    }
+    route_.set_queues(overlapping_.size());
+    return Step::kDone;
+  }
+
   /// Adds the current step's key and note, or hides it. Returns kRetryLater if the budget ran out.
   Step complete_step(const Visibility& visible) {
     v1::RouteStep& step = *route_.mutable_steps(next_);
@@ -142,8 +184,11 @@ class RouteExplainer::Explanation {
                  : !step.name().empty() && !visible.exchange(step.name())) {
       step.set_hidden(true);
       step.clear_name();
+      step.clear_key();
+      step.clear_filter();
       return Step::kDone;
     }
+    if (is_filter() && next_ > 0) return Step::kDone;
     if (is_queue && follow_dead_letters(step.name(), key) == Step::kRetryLater)
       return Step::kRetryLater;
     const v1::RouteStep& from = route_.steps(static_cast<int>(step.from()));
@@ -153,7 +198,11 @@ class RouteExplainer::Explanation {
       step.set_key(key);
     const v1::ExchangeDefinition* const exchange =
         state_.find_exchange(context.vhost(), step.name());
-    if (!is_queue && exchange == nullptr) {
+    if (is_queue && !step.filter().empty() && !topic_.empty() && key == header_.routing_key() &&
+        !filter_matches(step.filter(), topic_)) {
+      step.set_note("the filter matches only the routing key, so the message is discarded");
+      if (step.from() == 0) route_.set_queues(route_.queues() - 1);
+    } else if (!is_queue && exchange == nullptr) {
       step.set_note("the exchange does not exist");
     } else if (next_ == 0 && exchange->internal()) {
       step.set_note("the exchange is internal, so clients cannot publish to it");
@@ -213,8 +262,12 @@ class RouteExplainer::Explanation {
              std::vector<RouteTarget> targets;
              budget_.spend(4 * binding.ByteSizeLong() +
                            (*table)->match_step({key, header_.properties()}, 0, targets));
-             if (!targets.empty()) step.set_key(binding.routing_key());
-             return step.has_key();
+             if (targets.empty()) return false;
+             step.set_key(binding.routing_key());
+             step.set_filter(stored_filter(binding.routing_key(), binding.arguments()));
+             // Another subscription of the session may match the topic exactly.
+             return topic_.empty() || step.filter().empty() ||
+                    filter_matches(step.filter(), topic_);
            });
   }
 
@@ -232,6 +285,9 @@ class RouteExplainer::Explanation {
       return false;
     });
     const auto closest = closest_match(key, keys);
+    if (closest && !topic_.empty() && next_ == 0)
+      return "no subscription matches; the closest is " +
+             in_quotes(guess_filter(std::string(*closest)));
     return fmt::format("no binding matches{}",
                        closest ? "; the closest binding key is " + in_quotes(*closest)
                                : fmt::format(" ({} tried)", grouped(numbers.size())));
@@ -241,6 +297,9 @@ class RouteExplainer::Explanation {
   const CatalogState& state_;
   RoutingBudget& budget_;
   const v1::MessageHeader header_;
+  const std::string& topic_;        // empty unless the request is about an MQTT topic or filter
+  std::uint64_t last_binding_ = 0;  // that follow_filter() has examined
+  std::set<std::uint64_t> overlapping_;  // the ids of the queues that it has found
   v1::ExplainRouteOk route_;
   std::vector<std::string> keys_;  // the routing key of the message at each step
   int next_ = 0;
@@ -251,12 +310,33 @@ class RouteExplainer::Explanation {
   std::set<int> repeated_;  // the steps that continue elsewhere in the result
 };
 
-RouteExplainer::RouteExplainer(CatalogView& catalog, SessionTable& sessions)
-    : catalog_(catalog), sessions_(sessions) {}
+RouteExplainer::RouteExplainer(std::string mqtt_exchange, CatalogView& catalog,
+                               SessionTable& sessions)
+    : mqtt_exchange_(std::move(mqtt_exchange)), catalog_(catalog), sessions_(sessions) {}
 
 RouteExplainer::~RouteExplainer() = default;
 
+Status RouteExplainer::translate_topic(const RequestContext& context,
+                                       v1::MessageHeader& header) const {
+  const std::string& topic = header.properties().mqtt().topic();
+  SEGUE_RETURN_IF_ERROR(check_topic_filter(topic));
+  header.set_exchange(mqtt_exchange_);
+  header.set_routing_key(routing_key_of_topic(topic));
+  v1::Request translated;
+  *translated.mutable_explain_route() = header;
+  return check_request(catalog_.state(), sessions_.find(context.session())->principal(),
+                       context.vhost(), translated);
+}
+
 void RouteExplainer::explain(const RequestContext& context, v1::MessageHeader header) {
+  const bool is_topic = !header.properties().mqtt().topic().empty();
+  if (is_topic) {
+    if (const Status valid = translate_topic(context, header); !valid)
+      return context.fail(valid, "");
+  }
+  const bool may_be_topic = !is_topic && header.exchange() == mqtt_exchange_ &&
+                            header.routing_key().find('/') != std::string::npos &&
+                            check_topic_filter(header.routing_key());
   if (catalog_.state().find_exchange(context.vhost(), header.exchange()) == nullptr)
     return context.fail(catalog_.not_found(no_such_object("exchange", header.exchange())),
                         header.exchange());
@@ -267,7 +347,8 @@ void RouteExplainer::explain(const RequestContext& context, v1::MessageHeader he
   }
   if (const Status keys = read_extra_keys(header); !keys)
     return context.fail(keys, header.exchange());
-  pending_.push_back(std::make_unique<Explanation>(context, header, catalog_, budget_));
+  pending_.push_back(
+      std::make_unique<Explanation>(context, header, catalog_, budget_, may_be_topic));
   run();
 }
 

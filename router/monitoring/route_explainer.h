@@ -2,6 +2,7 @@
 
 #include <deque>
 #include <memory>
+#include <string>
 
 #include "router/catalog/catalog_view.h"
 #include "router/session/request_context.h"
@@ -15,18 +16,22 @@ namespace segue::router {
 class RouteExplainer {
  public:
   /// The references must outlive this object.
-  RouteExplainer(CatalogView& catalog, SessionTable& sessions);
+  RouteExplainer(std::string mqtt_exchange, CatalogView& catalog, SessionTable& sessions);
   ~RouteExplainer();
 
-  /// Requires that the user may see the header's exchange.
+  /// Requires that the user may see the header's exchange. See v1::Request.explain_route for
+  /// topics.
   void explain(const RequestContext& context, v1::MessageHeader header);
   void on_tick();
 
  private:
   class Explanation;
 
+  /// Gives a header that names only an MQTT topic the exchange and the key of that topic.
+  Status translate_topic(const RequestContext& context, v1::MessageHeader& header) const;
   void run();
 
+  const std::string mqtt_exchange_;
   CatalogView& catalog_;
   SessionTable& sessions_;
   RoutingBudget budget_;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/catalog/user_tags.h"
+#include "common/names/mqtt_topics.h"
 #include "common/proto_helpers/listing.h"
 
 namespace segue::router {
@@ -40,15 +41,21 @@ void TraceRequests::Collection::add(const std::string& member, const v1::Error& 
 
 void TraceRequests::collect(const RequestContext& context, const v1::Trace& request) {
   constexpr std::size_t kMaxTermBytes = 2048;
-  if (request.message_id().empty() && !request.has_routing_key() && request.header_name().empty())
+  if (request.message_id().empty() && !request.has_routing_key() && request.header_name().empty() &&
+      request.topic_filter().empty())
     return context.fail(Code::kPreconditionFailed, "",
-                        "a trace needs a message id, a routing key or a header");
+                        "a trace needs a message id, a routing key, a topic or a header");
+  if (!request.topic_filter().empty()) {
+    if (const Status valid = check_topic_filter(request.topic_filter()); !valid)
+      return context.fail(valid, "");
+  }
   if (request.ByteSizeLong() > kMaxTermBytes)
     return context.fail(Code::kPreconditionFailed, "",
                         "the terms of a trace may have at most 2,048 bytes");
   v1::Request for_routers;
   v1::Trace& terms = *for_routers.mutable_trace() = request;
   terms.set_vhost(context.vhost());
+  terms.set_topic_exchange(mqtt_exchange_);
   const Principal& user = sessions_.find(context.session())->principal();
   const bool is_administrator = Rights(catalog_.state().users(), user).has_role(kAdministratorTag);
   terms.set_owner(is_administrator ? "" : user.key());

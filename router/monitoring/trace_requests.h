@@ -15,10 +15,11 @@ namespace segue::router {
 class TraceRequests {
  public:
   /// `local` holds this router's traces. The references must outlive this object.
-  TraceRequests(TraceTable& local, const CatalogView& catalog, SessionTable& sessions,
-                RouterPeers& peers, NodeTable& nodes, NodeRequests& requests, Random& random,
-                const LoopTime& time)
-      : local_(local),
+  TraceRequests(std::string mqtt_exchange, TraceTable& local, const CatalogView& catalog,
+                SessionTable& sessions, RouterPeers& peers, NodeTable& nodes,
+                NodeRequests& requests, Random& random, const LoopTime& time)
+      : mqtt_exchange_(std::move(mqtt_exchange)),
+        local_(local),
         catalog_(catalog),
         sessions_(sessions),
         peers_(peers),
@@ -47,6 +48,7 @@ class TraceRequests {
   void finish_one(const std::shared_ptr<Collection>& collection);
   void hide_forbidden(const RequestContext& context, v1::TraceOk& output) const;
 
+  const std::string mqtt_exchange_;
   TraceTable& local_;
   const CatalogView& catalog_;
   SessionTable& sessions_;

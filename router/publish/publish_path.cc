@@ -548,8 +548,8 @@ bool PublishPath::rewrite_batch(Incoming& incoming) {
 bool PublishPath::rewrite_header(Session& session, Header& header) {
   const std::string& vhost = session.identity().vhost;
   bool changed = start_history(parsed_header_);
-  changed |=
-      remove_untrusted_deaths(catalog_.state().users(), session.principal(), vhost, parsed_header_);
+  changed |= remove_untrusted_history(catalog_.state().users(), session.principal(), vhost,
+                                      parsed_header_);
   if (!is_reply_queue(parsed_header_.properties().reply_to())) return changed;
   header.no_reply_queue = session.reply_queue().name.empty();
   parsed_header_.mutable_properties()->set_reply_to(session.reply_queue().name);

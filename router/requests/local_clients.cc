@@ -127,7 +127,11 @@ v1::ListSessionsOk LocalClients::list_sessions(const v1::RouterQuery& query) con
   const v1::ListSessions& request = query.request().list_sessions();
   std::vector<const Session*> found;
   const auto add = [&](const Session* session) {
-    if (shows(query, session) && session->id().value > request.after()) found.push_back(session);
+    if (!shows(query, session) || session->id().value <= request.after()) return;
+    const Session::Identity& client = session->identity();
+    if (request.mqtt_client().empty() ||
+        (client.client_id == request.mqtt_client() && client.vhost == query.vhost()))
+      found.push_back(session);
   };
   for (const std::uint64_t id : request.ids()) add(sessions_.find(SessionId(id)));
   if (request.ids().empty()) sessions_.for_each([&](const Session& session) { add(&session); });
@@ -141,14 +145,16 @@ v1::ListSessionsOk LocalClients::list_sessions(const v1::RouterQuery& query) con
     }
     v1::SessionDescription& description = *page.add_sessions() = describe(*session);
     description.set_mechanism(session->identity().mechanism);
-    if (request.with_channels()) {
+    if (!request.mqtt_client().empty()) {
+      session->output().describe_mqtt(*description.mutable_mqtt());
+    } else if (request.with_channels()) {
       session->output().describe_channels(description);
     } else {
       description.mutable_client_properties()->ParseFromString(
           session->identity().client_properties);
     }
-    // A property costs about as much time and memory as a channel.
-    details += description.channel_details_size() +
+    // A property or a subscription costs about as much time and memory as a channel.
+    details += description.channel_details_size() + description.mqtt().subscriptions_size() +
                static_cast<int>(cost_of(&description.client_properties()).values);
   }
   return page;
@@ -181,6 +187,7 @@ v1::ConsumerDescription LocalClients::describe(const Consumer& consumer) const {
   description.set_id(consumer_base_ + consumer.id().value);
   description.set_consumer(consumer.number);
   description.set_tag(consumer.tag);
+  description.set_destination(consumer.destination);
   description.set_channel(consumer.channel);
   description.mutable_arguments()->ParseFromString(consumer.arguments);
   *description.mutable_session() = describe(*sessions_.find(consumer.session));

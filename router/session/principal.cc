@@ -125,4 +125,14 @@ bool Rights::may_use_topic(std::string_view vhost, Right right, std::string_view
          });
 }
 
+bool Rights::restricts_topics(std::string_view vhost, std::string_view exchange) const {
+  if (principal_.token == nullptr)
+    return !is_anonymous() && users_.restricts_topics(name(), vhost, exchange);
+  return !has_scope(vhost, [&](const TokenGrant::Scope& scope) {
+    return scope.right == Right::kWrite && scope.name.matches(exchange, vhost) &&
+           scope.routing_key && scope.routing_key->parts.size() > 1 &&
+           std::ranges::all_of(scope.routing_key->parts, &std::string::empty);
+  });
+}
+
 }  // namespace segue::router

@@ -96,6 +96,7 @@ class Rights {
   }
   bool may_use_topic(std::string_view vhost, Right right, std::string_view exchange,
                      std::string_view key) const;
+  bool restricts_topics(std::string_view vhost, std::string_view exchange) const;
 
  private:
   Pattern::Match match_name(std::string_view vhost, Right right, std::string_view object) const;

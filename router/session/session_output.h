@@ -44,6 +44,8 @@ class SessionOutput {
   virtual std::size_t channel_count() const { return 1; }
   /// Fills the channel_details of `session` and sets their number, if the protocol has channels.
   virtual void describe_channels(v1::SessionDescription& /*session*/) const {}
+  /// Fills in the state of an MQTT connection.
+  virtual void describe_mqtt(v1::MqttConnection& /*connection*/) const {}
   /// Returns how long the client tolerates silence from the router.
   virtual Duration heartbeat() const { return Duration::max(); }
 };

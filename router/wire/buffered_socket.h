@@ -173,6 +173,7 @@ class BufferedSocket {
   /// Returns the client's IP address, which a proxy may have reported.
   const std::string& address() const { return address_; }
   SocketEnds ends() const;
+  bool is_foreign_page() const { return socket_->is_foreign_page(); }
   /// Returns the common name in the client's verified certificate, or an empty string.
   const std::string& certificate_name() const { return certificate_name_; }
   /// Returns ACCESS_REFUSED if the client's certificate has expired or lost its authority since the

@@ -7,6 +7,7 @@
 
 #include "common/base/utf8.h"
 #include "common/crypto/password.h"
+#include "router/audit/audit_log.h"
 
 namespace segue::router {
 
@@ -114,9 +115,11 @@ Status SessionConnection::log_in(Login login) {
   identity.login = shared_.user = credentials.user;
   identity.address = credentials.address = shared_.socket.address();
   identity.ends = shared_.socket.ends();
+  credentials.is_foreign_page = shared_.socket.is_foreign_page();
   if (login.mechanism.empty()) login.mechanism = credentials.has_certificate ? "EXTERNAL" : "PLAIN";
   identity.mechanism = std::move(login.mechanism);
   identity.protocol_version = std::move(login.protocol_version);
+  set_client_name(login.client_name);
   identity.client_name = std::move(login.client_name);
   identity.client_properties = std::move(login.client_properties);
   identity.client_id = std::move(login.client_id);
@@ -296,12 +299,24 @@ void SessionConnection::continue_closing() {
   enter(State::kClosed);
 }
 
+void SessionConnection::set_client_name(std::string_view name) {
+  client_name_ = audited_text(name);
+}
+
+void SessionConnection::log_refusal(const Status& reason) const {
+  router_.log.info("client_refused", {{"protocol", profile_.name},
+                                      {"address", shared_.socket.address()},
+                                      {"client", client_name_},
+                                      {"user", audited_text(shared_.user)},
+                                      {"code", reason.code()},
+                                      {"reason", reason.message()}});
+}
+
 void SessionConnection::end_session() {
   Status reason;  // an abandoned login is not worth logging
   if (shared_.failure) {
     reason = *shared_.failure;
-    if (shared_.link.id() == SessionId())
-      router_.log.info("client_refused", {{"code", reason.code()}, {"reason", reason.message()}});
+    if (!is_admitted()) log_refusal(reason);
   } else if (closed_by_client_) {
     reason = Status(Code::kOk, "closed by the client");
   } else if (has_opened_) {

@@ -75,6 +75,8 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
                                      const std::string& default_user) const;
   /// Returns true once the login to a virtual host has succeeded.
   bool has_opened() const { return has_opened_; }
+  /// Names the client in the log, in case it is refused. log_in() does that too.
+  void set_client_name(std::string_view name);
   /// Returns a name that no other connection to the cluster has.
   std::string unique_name() const;
   /// From now on, calls write_heartbeat() when there was no output for `send`, and on_silence()
@@ -85,8 +87,11 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
 
   /// Begins to close at the client's request. No further input is read.
   void close_gracefully();
-  /// Begins to close without a last frame, and without an error in the log.
-  void disconnect() { enter(State::kDraining); }
+  /// Logs that the client is refused, and begins to close without a last frame.
+  void refuse_silently(const Status& reason) {
+    log_refusal(reason);
+    enter(State::kDraining);
+  }
   bool closed_by_client() const { return closed_by_client_; }
   bool is_closing() const { return state_ != State::kRunning; }
   /// Returns true if the current step of closing must wait no longer for the client or a node.
@@ -127,6 +132,8 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   /// Frees the protocol's state after the session has been dropped.
   virtual void clear() = 0;
 
+  /// Returns true once the handshake has succeeded. An earlier failure is logged as a refusal.
+  virtual bool is_admitted() const { return has_opened_; }
   /// Returns when poll() must run even without an event.
   virtual TimePoint next_deadline() const { return TimePoint::max(); }
   virtual void write_heartbeat() {}
@@ -157,6 +164,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   void enter(State state);
   bool has_waited(Duration time) const { return router_.time.now - entered_at_ >= time; }
   void continue_closing();
+  void log_refusal(const Status& reason) const;
   void end_session();
   /// Writes the last frame, if any. Closes the socket unless the client must answer that frame.
   void send_close();
@@ -170,6 +178,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   const std::function<void()> on_work_;
 
   State state_ = State::kRunning;
+  std::string client_name_;
   TimePoint entered_at_;
   TimePoint last_input_at_;
   Duration heartbeat_interval_{};

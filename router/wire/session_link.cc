@@ -50,6 +50,9 @@ class SessionLink::Output final : public SessionOutput {
   void describe_channels(v1::SessionDescription& session) const override {
     if (link_ != nullptr) link_->owner_.describe_channels(session);
   }
+  void describe_mqtt(v1::MqttConnection& connection) const override {
+    if (link_ != nullptr) link_->owner_.describe_mqtt(connection);
+  }
   Duration heartbeat() const override { return heartbeat_; }
 
   /// Cached, because the memory governor polls every session, including the idle ones.

@@ -28,6 +28,7 @@ class SessionLink {
     virtual std::optional<std::uint64_t> read_position() const { return std::nullopt; }
     virtual std::size_t channel_count() const { return 1; }
     virtual void describe_channels(v1::SessionDescription& /*session*/) const {}
+    virtual void describe_mqtt(v1::MqttConnection& /*connection*/) const {}
   };
   /// Holds a delivery, or else a frame. An empty HelloOk frame reports that the session has opened.
   struct Event {

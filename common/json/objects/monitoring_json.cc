@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/names/mqtt_names.h"
 #include "common/text/enum_text.h"
 
 namespace segue {
@@ -73,12 +74,16 @@ std::string publisher_json(const v1::PublisherDescription& publisher) {
 std::string route_json(const v1::ExplainRouteOk& route) {
   JsonWriter json;
   json.begin_object().field("queues", route.queues()).field("truncated", route.truncated());
+  if (route.may_be_topic()) json.field("may_be_topic", true);
   json.key("steps").begin_array();
   for (const v1::RouteStep& step : route.steps()) {
     json.begin_object().field("via", enum_text(v1::RouteStep::Via_Name(step.via())));
     if (step.via() != v1::RouteStep::VIA_PUBLISH) json.field("from", step.from());
     json.field("type", step.type()).field("name", step.name()).field("hidden", step.hidden());
     if (step.has_key()) json.field("key", step.key());
+    if (!step.filter().empty()) json.field("filter", step.filter());
+    if (const auto client = mqtt_client_of(step.name()); client && step.type() == "queue")
+      json.field("client_id", *client);
     json.field("note", step.note()).end_object();
   }
   return json.end_array().end_object().take();
@@ -91,6 +96,8 @@ std::string trace_event_json(const v1::TraceEvent& event) {
       .field("member", event.member());
   json.field("message_id", event.message_id()).field("exchange", event.exchange());
   json.field("routing_key", event.routing_key()).field("queue", event.queue());
+  if (!event.topic().empty()) json.field("topic", event.topic());
+  if (const auto client = mqtt_client_of(event.queue())) json.field("client_id", *client);
   json.field("connection", connection_id_text(event.session()));
   return json.field("client", event.client()).field("detail", event.detail()).end_object().take();
 }

@@ -326,6 +326,7 @@ std::string consumer_json(const v1::ConsumerDescription& consumer) {
   json.field("exclusive", consumer.exclusive()).field("active", consumer.active());
   json.field("activity_status", consumer.active() ? "up" : "suspected_down");
   json.field("delivered", consumer.delivered()).field("unacked", consumer.unacked());
+  if (!consumer.destination().empty()) json.field("destination", consumer.destination());
   json.field("consumer_timeout", consumer.timeout_ms());
   json.field("held_ms", consumer.held_ms())
       .field("stalled", consumer.held_ms() >= kStalledConsumerMs);

@@ -588,6 +588,8 @@ void QueueRequests::describe(const Queue& queue, v1::QueueDescription& descripti
     description.set_dedupe_bytes(queue.dedupe->bytes());
   }
   description.set_paused(queue.settings.paused);
+  if (const std::optional<Duration> left = unused_.time_left(queue))
+    description.set_expires_in_ms(static_cast<std::uint64_t>(*left / std::chrono::milliseconds(1)));
   description.set_keys_full(queue.last_values && queue.last_values->is_full());
   description.set_recent_gets(clock_.now.time_since_epoch() <
                               std::chrono::seconds(queue.recent_get_until));

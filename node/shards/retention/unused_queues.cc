@@ -42,6 +42,12 @@ Duration UnusedQueues::next_in() const {
   return soonest;
 }
 
+std::optional<Duration> UnusedQueues::time_left(const Queue& queue) const {
+  const auto timer = timers_.find(queue.messages.id());
+  if (timer == timers_.end() || queue.has_consumers()) return std::nullopt;
+  return std::max(timer->second.until - now(timer->second.router), Duration::zero());
+}
+
 void UnusedQueues::end_iteration() {
   const auto is_due = [this](const auto& entry) {
     return next_in(entry.first, entry.second) == Duration::zero();

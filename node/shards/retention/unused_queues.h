@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -33,6 +34,8 @@ class UnusedQueues {
   void end_iteration();
   /// Returns the time until the next timer, or Duration::max() if none is running.
   Duration next_in() const;
+  /// Returns the time until the queue is deleted, or nullopt if it is in use or never expires.
+  std::optional<Duration> time_left(const Queue& queue) const;
 
  private:
   /// Runs on the clock of `router`, or on the AbsenceClock if that is empty.

@@ -91,7 +91,8 @@ Step Connection::read_protocol_header() {
     stage_ = Stage::kAwaitingStartOk;
   } else {
     context_.output.protocol_header();
-    disconnect();
+    refuse_silently(
+        {Code::kNotImplemented, "the protocol header is not that of AMQP 0-9-1 or 1.0"});
   }
   return Step::kDone;
 }

@@ -115,7 +115,7 @@ DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
     uses_catalog_ = count.uses_catalog;
     counted_ = count.value > 0;
     if (counted_) {
-      (*header_.mutable_properties()->mutable_headers())["x-delivery-count"].set_int_value(
+      (*header_.mutable_properties()->mutable_headers())[kDeliveryCountHeader].set_int_value(
           count.value);
     }
     if (offset) header_.mutable_properties()->mutable_headers()->erase(std::string(kStreamOffset));

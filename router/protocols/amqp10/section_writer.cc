@@ -107,7 +107,7 @@ void SectionWriter::append_annotations(std::string& to, bool has_offset) const {
   const auto is_set_here = [&](std::string_view name) {
     return name == "x-exchange" || name == "x-routing-key" ||
            (has_offset && name == kStreamOffset) || (has_new_type && name == kTypeAnnotation) ||
-           (is_dead_letter() && (name == "x-death" || name == "x-opt-deaths"));
+           name == kDeathsAnnotation || (is_dead_letter() && name == "x-death");
   };
   Encoder map(to);
   map.described(Descriptor::kMessageAnnotations).map([&] {
@@ -129,7 +129,7 @@ void SectionWriter::append_annotations(std::string& to, bool has_offset) const {
     });
     if (has_new_type && !current_.type().empty())
       map.symbol(kTypeAnnotation).string(current_.type());
-    if (is_dead_letter()) encode_deaths(map.symbol("x-opt-deaths"), *deaths_);
+    if (is_dead_letter()) encode_deaths(map.symbol(kDeathsAnnotation), *deaths_);
     map.symbol("x-exchange").string(header_.exchange());
     map.symbol("x-routing-key").string(header_.routing_key());
     if (has_offset) map.symbol(kStreamOffset).fixed(0x81, 0, 8);

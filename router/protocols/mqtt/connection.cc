@@ -23,6 +23,11 @@ constexpr Duration kDisplacedInputTime = std::chrono::seconds(1);
 // A CONNECT that is younger than this counts as new. The kernel measures its age only coarsely.
 constexpr Duration kMinConnectAge = std::chrono::milliseconds(100);
 
+const char* version_text(Version version) {
+  if (version == Version::k31) return "3.1";
+  return version == Version::k311 ? "3.1.1" : "5.0";
+}
+
 Outcome taken_over() {
   return {Reason::kSessionTakenOver, "another connection has the same client id"};
 }
@@ -64,7 +69,8 @@ void Connection::advance() {
   publisher_.poll();
   if (displaced_deadline_) finish_displacement();
   const bool may_deliver = context_.accepted && context_.delivering && !context_.failure &&
-                           !displaced_deadline_ && subscriber_.idle() && !record_.holds_input();
+                           !displaced_deadline_ && subscriber_.allows_deliveries() &&
+                           !record_.holds_input();
   if (may_deliver) {
     deliveries_.send();
     context_.awaits_output = deliveries_.output_is_full();
@@ -81,6 +87,20 @@ std::uint64_t Connection::memory_bytes() const {
          kExchangeBytes * in_flight_.size() + (will_ == nullptr ? 0 : will_->memory_bytes());
 }
 
+void Connection::describe_mqtt(v1::MqttConnection& description) const {
+  description.set_keep_alive_seconds(terms_.keep_alive_seconds);
+  description.set_in_flight(static_cast<std::uint32_t>(in_flight_.size()));
+  subscriber_.describe(description);
+  deliveries_.describe(description);
+  if (will_ == nullptr) return;
+  v1::MqttConnection::Will& will = *description.mutable_will();
+  will.set_topic(will_->topic);
+  will.set_qos(will_->qos);
+  will.set_retain(will_->retain);
+  will.set_delay_seconds(will_->delay_seconds);
+  will.set_payload_bytes(will_->payload.size());
+}
+
 // ---- timers
 
 TimePoint Connection::next_deadline() const {
@@ -89,7 +109,7 @@ TimePoint Connection::next_deadline() const {
   if (displaced_deadline_.value_or(TimePoint::max()) != TimePoint::max())
     return context_.services.time.now;  // finish_displacement() checks on each tick
   return std::min({record_.next_timer(), retained_.next_timer(), backlog_.next_timer(),
-                   publisher_.next_timer(), pings_.next_timer()});
+                   publisher_.next_timer(), subscriber_.next_timer(), pings_.next_timer()});
 }
 
 void Connection::on_silence() {
@@ -113,6 +133,8 @@ void Connection::on_session_closed(const v1::Close& close) {
   if (!has_opened() && (code == Code::kAccessRefused || code == Code::kNotFound) &&
       close.cause().reason() != Cause::NO_VHOST_ACCESS) {
     outcome.reason = Reason::kBadCredentials;
+    if (lacks_credentials_ && code == Code::kAccessRefused)
+      outcome.text = "the client has sent no credentials; give it some, or set mqtt.anonymous_user";
   }
   // The will must not reach a new virtual host with the same name.
   if (close.cause().reason() == Cause::VHOST_DELETED) will_.reset();
@@ -123,6 +145,7 @@ void Connection::on_consumer_cancelled(const v1::ConsumerCancelled& notice) {
   if (!subscriber_.uses(notice.consumer())) return;
   const v1::Error& error = notice.reason();
   if (error.cause().reason() == Cause::CONSUMER_DISPLACED) return context_.fail(taken_over());
+  if (closed_by_client() && is_not_found(error)) return;  // the session has ended with its queue
   // MQTT cannot tell a client that one subscription has ended.
   context_.fail(is_not_found(error) ? Outcome{Reason::kAdministrativeAction, error.text()}
                                     : outcome_of(error));
@@ -136,6 +159,7 @@ Violation Connection::on_connect(const Packet& packet) {
   Connect connect;
   const Violation malformed = parse(packet, connect);
   context_.output.configure(connect);
+  set_client_name(connect.client_id);
   if (malformed) return malformed;
   const MqttConfig& config = context_.services.config.mqtt;
   if (connect.will) connect_body_ = packet.body;
@@ -143,22 +167,22 @@ Violation Connection::on_connect(const Packet& packet) {
   if (Violation violation = read_client(connect, config, client, terms_)) return violation;
   if (terms_.has_assigned_id) client.id = unique_name();
 
-  // As in RabbitMQ, the last colon separates the virtual host from the user.
-  const std::size_t colon = connect.user.rfind(':');
-  const bool names_vhost = colon != std::string_view::npos;
-  const std::string_view user = connect.user.substr(names_vhost ? colon + 1 : 0);
-  client.vhost = names_vhost ? connect.user.substr(0, colon) : config.vhost;
-  if (client.vhost.empty() || client.vhost.size() > kMaxNameBytes)
-    return Outcome{Reason::kBadCredentials, "the name of the virtual host is empty or too long"};
+  const CatalogView& catalog = context_.services.catalog;
+  if (!catalog.ready() && connect.user.find(':') != std::string_view::npos)
+    return Outcome{Reason::kServerUnavailable, "the router does not know the virtual hosts yet"};
+  const std::optional<std::size_t> prefix = vhost_length(connect.user, catalog.state());
+  const std::string_view user = connect.user.substr(prefix ? *prefix + 1 : 0);
+  client.vhost = prefix ? connect.user.substr(0, *prefix) : config.vhost;
 
   stage_ = Stage::kLoggingIn;
-  const Status started =
-      log_in({.credentials = credentials_or_default(user, connect.password, config.anonymous_user),
-              .vhost = client.vhost,
-              .heartbeat = std::chrono::seconds(terms_.keep_alive_seconds),
-              .protocol_version = connect.version == Version::k5 ? "5.0" : "3.1.1",
-              .client_name = client.id,
-              .client_id = client.id});
+  Credentials credentials = credentials_or_default(user, connect.password, config.anonymous_user);
+  lacks_credentials_ = credentials.user.empty() && credentials.password.empty();
+  const Status started = log_in({.credentials = std::move(credentials),
+                                 .vhost = client.vhost,
+                                 .heartbeat = std::chrono::seconds(terms_.keep_alive_seconds),
+                                 .protocol_version = version_text(connect.version),
+                                 .client_name = client.id,
+                                 .client_id = client.id});
   if (started.is_ok()) return {};
   const bool is_refused = started.code() == Code::kAccessRefused;
   return Outcome{is_refused ? Reason::kBadCredentials : Reason::kServerUnavailable,

@@ -47,7 +47,9 @@ class Connection final : public SessionConnection, private ClientIds::Holder {
   void clear() override;
   TimePoint next_deadline() const override;
   void on_silence() override;
+  bool is_admitted() const override { return context_.accepted; }
   std::uint64_t memory_bytes() const override;
+  void describe_mqtt(v1::MqttConnection& description) const override;
 
   const Client& client() const override { return context_.client; }
   void displace(const v1::ClientIdClaim* claim) override;
@@ -97,6 +99,7 @@ class Connection final : public SessionConnection, private ClientIds::Holder {
   /// Set once a newer connection has the client id, to when this one stops reading packets at the
   /// latest. max() if it reads them all.
   std::optional<TimePoint> displaced_deadline_;
+  bool lacks_credentials_ = false;
   bool is_storing_session_ = false;  // the last step of drain()
 };
 

@@ -1,8 +1,5 @@
 #include "router/protocols/mqtt/context.h"
 
-#include <fmt/core.h>
-
-#include "common/names/mqtt_names.h"
 #include "router/base/errors.h"
 
 namespace segue::router::mqtt {
@@ -12,13 +9,12 @@ bool displaces(const v1::ClientIdClaim& claim, const Client& client) {
          (!claim.has_principal() || claim.principal() == client.principal.key());
 }
 
-std::string session_queue_name(std::string_view client_id) {
-  return fmt::format("{}{}{}", kMqttSessionPrefix, client_id, kMqttSessionSuffix);
-}
-
 void Context::fail(Outcome error) {
   if (!failure) reason_ = error.reason;
-  WireContext::fail(Status(Code::kConnectionForced, std::move(error.text)));
+  const bool is_refusal =
+      error.reason == Reason::kBadCredentials || error.reason == Reason::kNotAuthorized;
+  WireContext::fail(
+      Status(is_refusal ? Code::kAccessRefused : Code::kConnectionForced, std::move(error.text)));
 }
 
 Outcome Context::failure_outcome() const {

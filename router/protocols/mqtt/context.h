@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "common/names/mqtt_names.h"
 #include "router/protocols/mqtt/fence.h"
 #include "router/protocols/mqtt/messages.h"
 #include "router/protocols/mqtt/packet_writer.h"
@@ -30,6 +31,7 @@ inline constexpr ProtocolProfile kProfile{
 struct Discards {
   std::uint64_t no_matching_filter = 0;
   std::uint64_t no_local = 0;
+  std::uint64_t not_authorized = 0;
   std::uint64_t too_large = 0;
   std::uint64_t expired = 0;
   std::uint64_t failed_wills = 0;
@@ -54,11 +56,13 @@ struct Services : WireServices {
 struct Client {
   std::string id;
   std::string vhost;
+  std::string address;
   Principal principal;
   /// Orders this connection among the others with its id. Null until the login has ended.
   std::shared_ptr<const v1::Fence> fence;
   FenceScope scope = FenceScope::kOwnUser;
   bool clean_start = false;
+  bool is_bridge = false;  // see Connect
   /// How long the session outlasts the connection. A session with a nonzero expiry is "kept".
   std::uint32_t session_expiry_seconds = 0;
   std::uint16_t receive_maximum = UINT16_MAX;
@@ -74,9 +78,6 @@ enum class Takeover {
   kRouterUnreachable,  // they have finished, unless they are at a router that could not be asked
   kTimedOut,
 };
-
-/// Returns the name of the queue that stores a client's session.
-std::string session_queue_name(std::string_view client_id);
 
 /// The state that the parts of one connection share. Not thread-safe.
 struct Context : WireContext {

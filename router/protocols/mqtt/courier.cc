@@ -20,6 +20,7 @@ Courier::Courier(Services& services, Job job, std::function<void()> on_work)
   identity.dialect = kProfile.dialect;
   identity.client_name = identity.client_id = job_.client.id;
   identity.vhost = job_.client.vhost;
+  identity.address = job_.client.address;
   identity.max_header_bytes = services_.config.limits.max_frame_bytes / 2;
   link_.open_as(std::move(identity), job_.client.principal);
   if (link_.session() == nullptr) return;  // poll() reports why

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/names/mqtt_topics.h"
+
 namespace segue::router::mqtt {
 
 namespace {
@@ -132,7 +134,14 @@ Step Deliveries::send_message(const Held& held, const Subscription* shared) {
   }
   Discards& discards = context_.services.discards;
   if (!match.wanted) {
-    ++(match.matched ? discards.no_local : discards.no_matching_filter);
+    if (match.matched) {
+      ++discards.no_local;
+    } else if (match.suspended) {
+      count_discard(discards.not_authorized, "its subscription was suspended");
+    } else {
+      count_discard(discards.no_matching_filter, "its topic matched no filter");
+    }
+    trace_discard(held, match.matched ? "the subscription has No Local" : discard_reason_);
     settle(source, v1::OUTCOME_ACK);
     return Step::kDone;
   }
@@ -167,7 +176,8 @@ Step Deliveries::write(const Outgoing& outgoing) {
   // The queue removes expired messages, except those that have waited here.
   const bool expired = remaining_ms < -kExpiryToleranceMs && !outgoing.duplicate;
   if (expired || !context_.output.fits(packet)) {
-    ++(expired ? services.discards.expired : services.discards.too_large);
+    count_discard(expired ? services.discards.expired : services.discards.too_large,
+                  expired ? "it had expired" : "it exceeded the client's Maximum Packet Size");
     // A rejected message can be dead-lettered. Rejecting a dead letter could make it circle
     // forever.
     settle(outgoing.source, message.is_dead_letter ? v1::OUTCOME_ACK : v1::OUTCOME_REJECT);
@@ -202,6 +212,33 @@ PacketWriter::Delivery Deliveries::with_alias(const PacketWriter::Delivery& pack
 
 void Deliveries::settle(const InFlight::Source& source, v1::Outcome outcome) {
   if (source.tag != 0) context_.link.settle(source.consumer, {source.tag, source.tag}, outcome);
+}
+
+void Deliveries::count_discard(std::uint64_t& metric, const char* reason) {
+  ++metric;
+  ++discarded_;
+  discard_reason_ = reason;
+}
+
+void Deliveries::trace_discard(const Held& held, const char* reason) const {
+  TraceTable& traces = context_.services.core.traces();
+  if (!traces.active()) return;
+  const Subscription* const shared = parts_.subscriptions.find(held.batch.consumer());
+  traces.examine(
+      context_.client.vhost, held.batch.messages(), held.next, 1, {},
+      [&](TraceTable::Entry& trace, std::uint32_t, v1::TraceEvent& event) {
+        event.set_time_ms(context_.services.time.wall_ms);
+        event.set_kind(v1::TraceEvent::KIND_DISCARD);
+        event.set_queue(shared ? shared_queue_name(shared->filter) : parts_.queue.name());
+        event.set_session(context_.link.id().value);
+        event.set_detail(std::string("not sent to the client, because ") + reason);
+        trace.add(event);
+      });
+}
+
+void Deliveries::describe(v1::MqttConnection& connection) const {
+  connection.set_discarded(discarded_);
+  connection.set_discard_reason(discard_reason_);
 }
 
 void Deliveries::release_first() {

@@ -43,6 +43,8 @@ class Deliveries {
   void release_all();
   /// Adds the filters whose retained messages may not have reached the client.
   void describe(v1::MqttSessionRecord& record) const;
+  /// Adds the messages that were dropped.
+  void describe(v1::MqttConnection& connection) const;
   std::uint64_t memory_bytes() const { return held_bytes_ + parts_.retained.memory_bytes(); }
 
  private:
@@ -75,12 +77,17 @@ class Deliveries {
   /// `properties` receives the storage for its properties.
   PacketWriter::Delivery with_alias(const PacketWriter::Delivery& packet, std::string& properties);
   void settle(const InFlight::Source& source, v1::Outcome outcome);
+  void count_discard(std::uint64_t& metric, const char* reason);
+  /// Reports to the running traces that the next message is dropped. Its node sees only an ack.
+  void trace_discard(const Held& held, const char* reason) const;
   void release_first();
 
   Context& context_;
   const Parts parts_;
   std::list<Held> held_;
   std::uint64_t held_bytes_ = 0;
+  std::uint64_t discarded_ = 0;
+  const char* discard_reason_ = "";  // for the latest
   std::map<std::string, std::uint16_t, std::less<>> topic_aliases_;
   /// The filters whose retained messages may be unacknowledged. Cleared once all are acknowledged.
   std::set<std::string> retained_filters_;

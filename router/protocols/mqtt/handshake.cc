@@ -30,6 +30,7 @@ Violation read_client(const Connect& connect, const MqttConfig& config, Client& 
     return Outcome{Reason::kInvalidClientId, "the client id is longer than 233 bytes"};
   terms.has_assigned_id = client.id.empty();
   client.clean_start = connect.clean_start;
+  client.is_bridge = connect.is_bridge;
   terms.requested_expiry_seconds = properties.number_or(
       PropertyId::kSessionExpiry, is_version_5 || connect.clean_start ? 0 : UINT32_MAX);
   client.session_expiry_seconds = granted_expiry(config, terms.requested_expiry_seconds);
@@ -48,9 +49,18 @@ Violation read_client(const Connect& connect, const MqttConfig& config, Client& 
   return {};
 }
 
+std::optional<std::size_t> vhost_length(std::string_view name, const CatalogState& catalog) {
+  for (std::size_t colon = name.rfind(':', kMaxNameBytes); colon != name.npos && colon > 0;
+       colon = name.rfind(':', colon - 1)) {
+    if (catalog.find_vhost(name.substr(0, colon)) != nullptr) return colon;
+  }
+  return std::nullopt;
+}
+
 void set_identity(Context& context, Session& session, std::uint64_t epoch) {
   Client& client = context.client;
   client.principal = session.principal();
+  client.address = session.identity().address;
   const Rights rights = context.services.core.rights_of(session);
   const std::string queue = session_queue_name(client.id);
   const bool owns_session =

@@ -25,6 +25,10 @@ std::uint32_t granted_expiry(const MqttConfig& config, std::uint32_t seconds);
 Violation read_client(const Connect& connect, const MqttConfig& config, Client& client,
                       Terms& terms);
 
+/// Returns the length of VHOST if the user name has the form VHOST:USER. Both parts may contain
+/// colons, so this picks the longest prefix that names a virtual host.
+std::optional<std::size_t> vhost_length(std::string_view name, const CatalogState& catalog);
+
 /// Completes `context.client` once its login has ended, and gives the session its fence. Requires
 /// that the session has not published.
 void set_identity(Context& context, Session& session, std::uint64_t epoch);

@@ -8,7 +8,8 @@
 #include "common/base/utf8.h"
 #include "common/messages/expiry.h"
 #include "common/names/mqtt_names.h"
-#include "router/protocols/mqtt/topics.h"
+#include "common/names/mqtt_topics.h"
+#include "common/names/rabbitmq_names.h"
 #include "router/rabbitmq/addresses.h"
 #include "router/rabbitmq/properties.h"
 
@@ -36,22 +37,14 @@ std::optional<std::string> header_text(const v1::FieldValue& value) {
   return value.string_value();
 }
 
-/// Translates a routing key, and replaces the characters that no topic may contain.
-std::string topic_of_key(std::string_view key) {
-  std::string topic(key.empty() || !is_utf8(key) || key.size() > UINT16_MAX ? "_" : key);
-  std::ranges::replace(topic, '.', '/');
-  std::ranges::replace_if(
-      topic, [](char letter) { return letter == '+' || letter == '#' || letter == '\0'; }, '_');
-  return topic;
-}
-
 /// Stores the user properties as headers, and also as a list if the headers lose anything.
 void fill_user_properties(const PropertyList& list, v1::Properties& properties) {
   bool exact = true;
   std::string_view previous;
   for (const PropertyList::Entry& entry : list.entries) {
     if (entry.id != PropertyId::kUserProperty) continue;
-    const bool has_header = fits_short_string(entry.name) && entry.name != kCorrelationHeader;
+    const bool has_header = fits_short_string(entry.name) && entry.name != kCorrelationHeader &&
+                            !is_broker_header(entry.name);
     // Headers are delivered in the order of their names.
     exact = exact && has_header && entry.name != kResponseTopicHeader && entry.name > previous;
     previous = entry.name;
@@ -164,15 +157,6 @@ void adapt_amqp10_properties(std::string_view exchange, v1::Properties& properti
     (*properties.mutable_headers())[kResponseTopicHeader].set_string_value(address->routing_key);
 }
 
-/// Returns the real topic, unless the message has received another routing key since its publish.
-std::string topic_of(const v1::MessageHeader& header) {
-  const std::string& topic = header.properties().mqtt().topic();
-  const std::string& key = header.routing_key();
-  const bool usable = is_valid_topic(topic) && is_valid_string(topic) &&
-                      (routing_key_of_topic(topic) == key || level_key_of_topic(topic) == key);
-  return usable ? topic : topic_of_key(key);
-}
-
 }  // namespace
 
 void fill_header(const Publish& publish, std::int64_t now_ms, v1::MessageHeader& header) {
@@ -219,7 +203,7 @@ const Message& DeliveryConverter::convert(std::string_view serialized) {
     adapt_amqp10_properties(exchange_, *header_.mutable_properties());
   const v1::Properties& properties = header_.properties();
   const v1::MqttProperties& exact = properties.mqtt();
-  message_.topic = topic_of(header_);
+  message_.topic = topic_of_message(header_.routing_key(), exact.topic());
   message_.routing_key = routing_key_of_topic(message_.topic);
   message_.from_mqtt = properties.has_mqtt();
   message_.is_dead_letter =

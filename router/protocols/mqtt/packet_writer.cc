@@ -72,7 +72,7 @@ void PacketWriter::write(Type type, std::string_view fields, std::string_view te
 
 void PacketWriter::accept(bool session_present, std::string_view properties) {
   if (muted()) return;
-  std::string body{static_cast<char>(session_present), 0};
+  std::string body{static_cast<char>(session_present && version_ != Version::k31), 0};
   if (version_ == Version::k5) {
     append_variable_integer(body, properties.size());
     body += properties;

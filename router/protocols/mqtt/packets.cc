@@ -6,9 +6,9 @@
 #include <bitset>
 
 #include "common/base/utf8.h"
+#include "common/names/mqtt_topics.h"
 #include "common/proto_helpers/error_cause.h"
 #include "common/text/parse_integer.h"
-#include "router/protocols/mqtt/topics.h"
 #include "router/wire/big_endian.h"
 
 namespace segue::router::mqtt {
@@ -178,11 +178,14 @@ void append_text(std::string& to, std::string_view text) {
   to += text;
 }
 
-bool has_valid_flags(Type type, std::uint8_t flags) {
-  if (type == Type::kPublish) return true;
+bool has_valid_flags(Type type, std::uint8_t flags, Version version) {
+  if (type == Type::kWill) return false;
+  // MQTT 3.1 ignores the flags that a packet does not use, and sets DUP on any packet that it
+  // resends.
+  if (type == Type::kPublish || version == Version::k31) return true;
   const bool has_qos_1 =
       type == Type::kPubRel || type == Type::kSubscribe || type == Type::kUnsubscribe;
-  return type != Type::kWill && flags == (has_qos_1 ? 2 : 0);
+  return flags == (has_qos_1 ? 2 : 0);
 }
 
 void read_will(PacketReader& reader, std::uint8_t flags, Publish& will) {
@@ -207,7 +210,7 @@ void read_options(PacketReader& reader, Version version, Subscribe::Entry& entry
   entry.retain_handling = static_cast<Subscribe::RetainHandling>(options >> 4 & 3);
   reader.require(entry.options.qos <= 2 && (options >> 4 & 3) <= 2,
                  "the QoS or the Retain Handling is 3", Reason::kProtocolError);
-  reader.require(!entry.options.no_local || !is_shared(entry.filter),
+  reader.require(!entry.options.no_local || !is_shared_filter(entry.filter),
                  "a shared subscription cannot have the No Local option", Reason::kProtocolError);
 }
 
@@ -290,7 +293,7 @@ Violation peek_packet(InputBuffer& input, Version version, std::size_t max_bytes
   const std::uint8_t first = reader.byte();
   const auto type = static_cast<Type>(first >> 4);
   const std::uint8_t flags = first & 0x0F;
-  reader.require(has_valid_flags(type, flags), "the packet's type or flags are reserved");
+  reader.require(has_valid_flags(type, flags, version), "the packet's type or flags are reserved");
   const std::size_t size = header->size() + reader.variable_integer();
   if (Violation violation = reader.finish()) return violation;
   if (size > max_bytes) {
@@ -314,10 +317,15 @@ std::size_t packet_size(std::string_view bytes) {
 Violation parse(const Packet& packet, Connect& connect) {
   PacketReader reader(packet.body, Version::k311);
   const std::string_view protocol = reader.binary();
-  const Version version{reader.byte()};
+  const std::uint8_t level = reader.byte();
+  const Version version{static_cast<std::uint8_t>(level & 0x7F)};
+  connect.is_bridge = level >= 0x80;
   reader.require(protocol == "MQTT" || protocol == "MQIsdp", "the protocol name is not MQTT");
-  const bool supported = protocol == "MQTT" && (version == Version::k311 || version == Version::k5);
-  reader.require(supported, "this MQTT version is not supported; use 3.1.1 or 5",
+  const bool is_old = protocol == "MQIsdp";
+  const bool supported =
+      is_old ? version == Version::k31
+             : version == Version::k311 || (version == Version::k5 && !connect.is_bridge);
+  reader.require(supported, "this MQTT version is not supported; use 3.1, 3.1.1 or 5",
                  Reason::kUnsupportedVersion);
   if (supported) reader.set_version(connect.version = version);
 
@@ -326,16 +334,18 @@ Violation parse(const Packet& packet, Connect& connect) {
   const bool has_password = (flags & 0x40) != 0;
   const bool has_user = (flags & 0x80) != 0;
   connect.clean_start = (flags & 0x02) != 0;
-  reader.require((flags & 0x01) == 0, "the reserved connect flag is set");
-  reader.require(has_will || (flags & 0x38) == 0, "a will's QoS or retain flag is set without one");
-  reader.require(has_user || !has_password || version == Version::k5,
+  reader.require(is_old || (flags & 0x01) == 0, "the reserved connect flag is set");
+  reader.require(is_old || has_will || (flags & 0x38) == 0,
+                 "a will's QoS or retain flag is set without one");
+  reader.require(has_user || !has_password || version != Version::k311,
                  "there is a password but no user name");
   connect.keep_alive_seconds = reader.two_bytes();
   reader.read_properties(Type::kConnect, connect.properties);
   connect.client_id = reader.text();
   if (has_will) read_will(reader, flags, connect.will.emplace());
-  if (has_user) connect.user = reader.text();
-  if (has_password) connect.password = reader.binary();
+  // In MQTT 3.1, the packet may end before the fields that its flags announce.
+  if (has_user && !(is_old && reader.at_end())) connect.user = reader.text();
+  if (has_password && !(is_old && reader.at_end())) connect.password = reader.binary();
   reader.require(connect.properties.find(PropertyId::kAuthenticationMethod) == nullptr,
                  "enhanced authentication is not supported; send a password or a token",
                  Reason::kBadAuthenticationMethod);
@@ -349,7 +359,8 @@ Violation parse(const Packet& packet, Version version, Publish& publish) {
   publish.qos = packet.flags >> 1 & 3;
   publish.retain = (packet.flags & 1) != 0;
   reader.require(publish.qos <= 2, "the QoS is 3");
-  reader.require(publish.qos > 0 || (packet.flags & 8) == 0, "a QoS 0 message has the DUP flag");
+  reader.require(publish.qos > 0 || (packet.flags & 8) == 0 || version == Version::k31,
+                 "a QoS 0 message has the DUP flag");
   publish.topic = reader.text();
   if (publish.qos > 0) publish.packet_id = reader.packet_id();
   reader.read_properties(Type::kPublish, publish.properties);

@@ -1,6 +1,7 @@
 #pragma once
 
-// The packets that a client sends, as specified in MQTT 3.1.1 and 5.0 (OASIS, chapters 2 and 3).
+// The packets that a client sends, as specified in MQTT 3.1.1 and 5.0 (OASIS, chapters 2 and 3),
+// and in MQTT 3.1 (IBM).
 // All views point into the connection's input.
 
 #include <cstdint>
@@ -14,7 +15,7 @@
 
 namespace segue::router::mqtt {
 
-enum class Version : std::uint8_t { k311 = 4, k5 = 5 };
+enum class Version : std::uint8_t { k31 = 3, k311 = 4, k5 = 5 };
 
 enum class Type : std::uint8_t {
   kWill = 0,  // not a packet; selects the properties of a will
@@ -160,6 +161,9 @@ struct Publish {
 struct Connect {
   /// Also set if a later field is malformed, because it selects the format of the reply.
   Version version = Version::k311;
+  /// True for a Mosquitto bridge, which sets the highest bit of the protocol level. It expects No
+  /// Local and Retain As Published on all its subscriptions.
+  bool is_bridge = false;
   bool clean_start = false;
   std::uint16_t keep_alive_seconds = 0;
   PropertyList properties;

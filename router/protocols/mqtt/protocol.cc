@@ -9,6 +9,7 @@ void Protocol::add_metrics(metrics::Report& report) const {
   report.counter("segue_router_mqtt_discarded_messages_total", "MQTT messages that were dropped.")
       .add(discards.no_matching_filter, {{"reason", "no_matching_filter"}})
       .add(discards.no_local, {{"reason", "no_local"}})
+      .add(discards.not_authorized, {{"reason", "not_authorized"}})
       .add(discards.too_large, {{"reason", "too_large"}})
       .add(discards.expired, {{"reason", "expired"}})
       .add(discards.no_space, {{"reason", "no_space"}})

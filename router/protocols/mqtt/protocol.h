@@ -4,7 +4,7 @@
 
 namespace segue::router::mqtt {
 
-/// Serves MQTT 3.1.1 and 5.
+/// Serves MQTT 3.1, 3.1.1 and 5.
 class Protocol final : public WireProtocol {
  public:
   explicit Protocol(const WireServices& services) : services_(services) {}

@@ -1,8 +1,8 @@
 #include "router/protocols/mqtt/publisher.h"
 
 #include "common/names/mqtt_names.h"
+#include "common/names/mqtt_topics.h"
 #include "router/catalog/connection_fences.h"
-#include "router/protocols/mqtt/topics.h"
 #include "router/rabbitmq/rules.h"
 
 namespace segue::router::mqtt {
@@ -71,7 +71,7 @@ Step Publisher::publish(Publish& packet) {
   context_.spend(kWorkPerProperty * packet.properties.entries.size());
   fill_header(packet, context_.services.time.wall_ms, header);
   // A retained message can also meet a later subscription of its publisher.
-  if (subscriptions_.has_no_local() || packet.retain)
+  if (subscriptions_.has_no_local() || packet.retain || context_.client.is_bridge)
     header.mutable_properties()->mutable_mqtt()->set_client_id(context_.client.id);
   if (check(packet, *session, reply.outcome) == Step::kRetryLater) return Step::kRetryLater;
   if (is_error(reply.outcome.reason)) {

@@ -2,16 +2,16 @@
 
 #include <algorithm>
 
+#include "common/monitoring/mqtt_clients.h"
 #include "common/names/mqtt_names.h"
+#include "common/names/mqtt_topics.h"
 #include "router/base/errors.h"
 #include "router/catalog/connection_fences.h"
-#include "router/protocols/mqtt/topics.h"
 
 namespace segue::router::mqtt {
 
 namespace {
 
-constexpr std::uint64_t kRetainedPageBytes = 64 << 10;
 // A node counts only larger pages against the router's memory. See v1::NodeDelivery.loan.
 constexpr std::uint64_t kMinLentBytes = 4 << 10;
 constexpr Duration kRetainedWait = std::chrono::seconds(2);
@@ -90,17 +90,6 @@ void RetainedReader::read(std::list<Scan>::iterator scan) {
   discards_read_ = false;
   *scan = {scan->filter, scan->backlog_end, scan->through_key, nullptr, 0, scan->through_key};
   due_at_ = context_.services.time.now + kRetainedWait;
-  v1::Request request;
-  v1::Browse& browse = *request.mutable_browse();
-  browse.set_queue(kMqttRetainedQueue);
-  std::string key = level_key_of_topic(scan->filter);
-  if (has_wildcard(scan->filter)) {
-    browse.set_key_pattern(std::move(key));
-  } else {
-    browse.set_key(std::move(key));
-  }
-  browse.set_after_key(scan->through_key);
-  browse.set_max_bytes(kRetainedPageBytes);
   const auto on_reply = [this, scan](const v1::Reply& reply, const SharedBytes& bodies) {
     reading_ = nullptr;
     failing_ = reply.has_error() && !is_not_found(reply.error());
@@ -110,7 +99,7 @@ void RetainedReader::read(std::list<Scan>::iterator scan) {
     end_wait();
   };
   // current() retries a failed read. A retry by the request queue would hold up live messages.
-  context_.requests.send_once(std::move(request), on_reply);
+  context_.requests.send_once(browse_retained(scan->filter, scan->through_key), on_reply);
 }
 
 void RetainedReader::on_page(Scan& scan, const v1::Reply& reply, const SharedBytes& bodies) {

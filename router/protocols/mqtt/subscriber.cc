@@ -5,10 +5,10 @@
 #include <algorithm>
 
 #include "common/names/mqtt_names.h"
+#include "common/names/mqtt_topics.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
 #include "router/catalog/access.h"
-#include "router/protocols/mqtt/topics.h"
 
 namespace segue::router::mqtt {
 
@@ -20,6 +20,8 @@ constexpr std::size_t kMaxRetainedScans = 10'000;
 constexpr std::size_t kFilterWork = 500;
 // The filters whose requests are in flight together.
 constexpr std::size_t kMaxFiltersAhead = 256;
+constexpr int kMaxDescribedSubscriptions = 1000;
+constexpr Duration kRightsCheckInterval = std::chrono::seconds(1);
 
 template <typename Request>
 void copy_binding(const v1::BindingDefinition& binding, Request& request) {
@@ -47,13 +49,20 @@ void Subscriber::start(Type type, Subscribe packet) {
   job_ = std::make_unique<Job>(Job{type, std::move(packet)});
   for (Subscribe::Entry& wanted : job_->packet.entries) {
     // A QoS 2 exchange could not move to another member of the group.
-    if (is_shared(wanted.filter))
+    if (is_shared_filter(wanted.filter))
       wanted.options.qos = std::min<std::uint8_t>(wanted.options.qos, 1);
+    if (context_.client.is_bridge) {
+      wanted.options.no_local = !is_shared_filter(wanted.filter);
+      wanted.options.retain_as_published = true;
+    }
     job_->bytes += sizeof wanted + wanted.filter.size();
   }
 }
 
 void Subscriber::resume(std::function<void()> done) {
+  const Client& client = context_.client;
+  reviewed_rights_ =
+      context_.services.catalog.state().users().rights_hash(client.principal.key(), client.vhost);
   if (!queue_.is_resumed()) return done();
   loaded_through_ = 0;
   job_ = std::make_unique<Job>(Job{Type::kSubscribe, {}, std::move(done)});
@@ -76,15 +85,14 @@ Step Subscriber::load_bindings() {
 }
 
 Step Subscriber::prepare() {
-  if (!job_->on_resumed && queue_.await_earlier_changes() == Step::kRetryLater)
+  if (!job_->on_reviewed && queue_.await_earlier_changes() == Step::kRetryLater)
     return Step::kRetryLater;
   // This runs again for the first packet, because an earlier connection may have added bindings.
   if (loaded_through_ && load_bindings() == Step::kRetryLater) return Step::kRetryLater;
   job_->is_prepared = true;
-  if (job_->on_resumed) {
+  if (job_->on_reviewed) {
     for (const auto& [filter, subscription] : table_.all())
       job_->packet.entries.push_back({filter, subscription.options});
-    job_->sent_ahead = job_->packet.entries.size();
     return Step::kDone;
   }
   loaded_through_.reset();
@@ -95,6 +103,7 @@ Step Subscriber::prepare() {
 }
 
 void Subscriber::advance() {
+  start_review_if_due();
   // Earlier publishes come first, so that a subscription finds their retained messages.
   while (!idle() && context_.pending_requests == 0 && context_.batches.empty() &&
          !context_.failure && !context_.must_yield()) {
@@ -103,6 +112,9 @@ void Subscriber::advance() {
       if (prepare() == Step::kRetryLater) return;
     } else if (job_->reasons.size() == job_->packet.entries.size()) {
       finish();
+      start_review_if_due();
+    } else if (job_->on_reviewed) {
+      review_filter();
     } else if (queue_.id() != 0 && job_->sent_ahead <= job_->reasons.size() &&
                job_->reasons.size() + 1 < job_->packet.entries.size()) {
       send_ahead();
@@ -113,6 +125,75 @@ void Subscriber::advance() {
     } else {
       remove_bindings();
     }
+  }
+}
+
+// ---- reviews
+
+void Subscriber::start_review_if_due() {
+  const Client& client = context_.client;
+  if (!has_catalog_user()) return;
+  // A suspended group sends no delivery that would wake the connection, so keep checking.
+  if (check_rights_at_ != TimePoint::max())
+    check_rights_at_ = context_.services.time.now + kRightsCheckInterval;
+  const Users& users = context_.services.catalog.state().users();
+  const std::size_t rights = users.rights_hash(client.principal.name, client.vhost);
+  if (reviewed_rights_ == rights) return;
+  reviewed_rights_.reset();
+  if (!idle() || !context_.accepted || !context_.delivering) return;
+  // A user who has lost the whole session is about to be disconnected. A review would discard the
+  // session's backlog meanwhile.
+  const Rights user(users, client.principal);
+  if (!user.may_enter(client.vhost) ||
+      (queue_.id() != 0 && !user.may(client.vhost, Rights::Right::kRead, queue_.name())))
+    return;
+  reviewed_rights_ = rights;
+  check_rights_at_ = TimePoint::max();
+  job_ = std::make_unique<Job>(Job{Type::kSubscribe, {}, [] {}});
+}
+
+Status Subscriber::check_rights(const Subscription& subscription) const {
+  const Client& client = context_.client;
+  return check_subscription(context_.services.catalog.state(), client.principal, client.vhost,
+                            context_.services.config.mqtt.exchange, subscription.key);
+}
+
+void Subscriber::review_filter() {
+  Subscription& subscription = *table_.find(entry().filter);
+  if (const Status allowed = check_rights(subscription); !allowed)
+    return end_filter({Reason::kNotAuthorized, allowed.message()});
+  if (is_shared_filter(subscription.filter) && subscription.consumer == 0) return subscribe();
+  subscription.is_suspended = false;
+  end_filter({});
+}
+
+void Subscriber::suspend(const Outcome& cause) {
+  Subscription& subscription = *table_.find(entry().filter);
+  // The other members of the group then get the messages that this one has not been sent.
+  cancel(std::exchange(subscription.consumer, 0));
+  if (is_shared_filter(subscription.filter) && has_catalog_user())
+    check_rights_at_ = context_.services.time.now + kRightsCheckInterval;
+  if (std::exchange(subscription.is_suspended, true)) return;
+  context_.services.log.warn("mqtt_subscription_suspended", {{"vhost", context_.client.vhost},
+                                                             {"client", context_.client.id},
+                                                             {"filter", subscription.filter},
+                                                             {"reason", cause.text}});
+}
+
+void Subscriber::describe(v1::MqttConnection& connection) const {
+  if (refusal_ != nullptr) connection.set_refusal(refusal_->second);
+  for (const auto& [filter, subscription] : table_.all()) {
+    if (connection.subscriptions_size() == kMaxDescribedSubscriptions) return;
+    v1::MqttSubscription& described = *connection.add_subscriptions();
+    described.set_filter(filter);
+    described.set_qos(subscription.options.qos);
+    described.set_no_local(subscription.options.no_local);
+    described.set_retain_as_published(subscription.options.retain_as_published);
+    described.set_id(subscription.options.id);
+    // Check the rights now, because an idle connection has not reviewed them yet.
+    described.set_suspension(check_rights(subscription).message());
+    if (described.suspension().empty() && is_shared_filter(filter) && subscription.is_suspended)
+      described.set_suspension("its group cannot be joined; the router's log has the reason");
   }
 }
 
@@ -131,7 +212,7 @@ void Subscriber::send_ahead() {
     }
     // No binding may be left of a filter that subscribe() refuses.
     const std::size_t earlier = job_->sent_ahead - first;
-    if (is_shared(wanted.filter) || wanted.filter.size() > kMaxTopicBytes ||
+    if (is_shared_filter(wanted.filter) || wanted.filter.size() > kMaxTopicBytes ||
         !table_.has_room(wanted.filter, earlier) ||
         retained_.scans().size() + earlier >= kMaxRetainedScans)
       continue;
@@ -168,17 +249,13 @@ bool Subscriber::may_send(const v1::Request& message) const {
 
 std::optional<v1::Request> Subscriber::forbidden_request() const {
   std::vector<v1::Request> requests;
-  const bool shared = is_shared(entry().filter);
+  const bool shared = is_shared_filter(entry().filter);
   if (shared) requests = {bind_request(shared_binding()), shared_consume()};
   if (!shared || queue_.is_durable()) requests.push_back(bind_request(session_binding(entry())));
   for (v1::Request& message : requests) {
     if (!may_send(message)) return std::move(message);
   }
   return std::nullopt;
-}
-
-std::string Subscriber::shared_queue() const {
-  return std::string(kMqttSharePrefix) + entry().filter.substr(kSharePrefix.size());
 }
 
 void Subscriber::request(v1::Request message, Action next) {
@@ -202,7 +279,7 @@ v1::BindingDefinition Subscriber::binding_of(const std::string& queue, std::stri
 v1::BindingDefinition Subscriber::session_binding(const Subscribe::Entry& wanted) const {
   const std::string& filter = wanted.filter;
   v1::BindingDefinition binding = binding_of(
-      queue_.name(), is_shared(filter) ? kMqttMembershipKey : routing_key_of_topic(filter));
+      queue_.name(), is_shared_filter(filter) ? kMqttMembershipKey : routing_key_of_topic(filter));
   *binding.mutable_arguments() = binding_arguments(filter, wanted.options);
   return binding;
 }
@@ -245,7 +322,7 @@ void Subscriber::cancel(std::uint64_t consumer) {
 
 void Subscriber::subscribe() {
   const std::string& filter = entry().filter;
-  const bool shared = is_shared(filter);
+  const bool shared = is_shared_filter(filter);
   if (filter.size() > kMaxTopicBytes || (shared && shared_queue().size() > kMaxNameBytes)) {
     return end_filter(
         {Reason::kInvalidFilter, "a filter may have 255 bytes, and a shared one 251 bytes"});
@@ -283,7 +360,7 @@ void Subscriber::consume_shared_queue() {
 
 void Subscriber::open_session_queue() {
   // Only a kept session needs to remember its shared subscriptions.
-  if (is_shared(entry().filter) && !queue_.is_durable()) return add_subscription();
+  if (is_shared_filter(entry().filter) && !queue_.is_durable()) return add_subscription();
   queue_.ensure([this](const Outcome& outcome) {
     if (is_error(outcome.reason)) return end_filter(outcome);
     bind_session_queue();
@@ -292,18 +369,20 @@ void Subscriber::open_session_queue() {
 
 void Subscriber::bind_session_queue() {
   // The binding of a resumed session may lack the arguments, if it was imported from RabbitMQ.
-  bind(session_binding(entry()), /*exists=*/bool(job_->on_resumed), &Subscriber::add_subscription);
+  bind(session_binding(entry()), /*exists=*/bool(job_->on_reviewed), &Subscriber::add_subscription);
 }
 
 void Subscriber::add_subscription() {
   using enum Subscribe::RetainHandling;
   const Subscribe::Entry& wanted = entry();
   const bool is_new = table_.find(wanted.filter) == nullptr;
-  sends_retained_ = !is_shared(wanted.filter) && (wanted.retain_handling == kAlways ||
-                                                  (wanted.retain_handling == kIfNew && is_new));
+  sends_retained_ =
+      !is_shared_filter(wanted.filter) &&
+      (wanted.retain_handling == kAlways || (wanted.retain_handling == kIfNew && is_new));
   Subscription& subscription = table_.set(wanted.filter, wanted.options);
+  subscription.is_suspended = false;
   if (job_->consumer != 0) subscription.consumer = std::exchange(job_->consumer, 0);
-  if (job_->on_resumed) return end_filter({});
+  if (job_->on_reviewed) return end_filter({});
   subscription.is_imported = false;
   if (const auto* binding =
           context_.services.catalog.state().find_binding(session_binding(entry()))) {
@@ -346,7 +425,16 @@ void Subscriber::end_filter(const Outcome& outcome) {
   if (is_error(outcome.reason)) {
     job_->error = {outcome.reason,
                    fmt::format("filter {}: {}", in_quotes(entry().filter), outcome.text)};
-    if (job_->on_resumed) context_.fail(job_->error);
+    refusal_ =
+        std::make_unique<std::pair<std::string, std::string>>(entry().filter, job_->error.text);
+    // A stored subscription must not lock out the only client that can end it.
+    if (job_->on_reviewed && is_temporary(outcome.reason)) {
+      context_.fail(job_->error);
+    } else if (job_->on_reviewed) {
+      suspend(outcome);
+    }
+  } else if (refusal_ != nullptr && refusal_->first == entry().filter) {
+    refusal_.reset();
   }
   job_->reasons.push_back(static_cast<char>(outcome.reason));
   if (outcome.reason == Reason::kServerUnavailable)
@@ -355,11 +443,12 @@ void Subscriber::end_filter(const Outcome& outcome) {
 
 void Subscriber::finish() {
   const std::unique_ptr<Job> job = std::move(job_);
-  if (job->on_resumed) return job->on_resumed();
+  if (job->on_reviewed) return job->on_reviewed();
   const bool subscribes = job->type == Type::kSubscribe;
-  // The UNSUBACK of MQTT 3.1.1 cannot report an error.
-  const bool is_unreported =
-      is_error(job->error.reason) && !subscribes && context_.output.version() != Version::k5;
+  // Only MQTT 5 can report an error in an UNSUBACK, and MQTT 3.1 cannot in a SUBACK either.
+  const Version version = context_.output.version();
+  const bool is_unreported = is_error(job->error.reason) &&
+                             (subscribes ? version == Version::k31 : version != Version::k5);
   if (!is_unreported) {
     context_.output.ack_filters(subscribes ? Type::kSubAck : Type::kUnsubAck, job->packet.packet_id,
                                 std::move(job->reasons), job->error.text);

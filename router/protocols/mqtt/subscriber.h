@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "common/names/mqtt_topics.h"
 #include "router/protocols/mqtt/backlog.h"
 #include "router/protocols/mqtt/retained_reader.h"
 #include "router/protocols/mqtt/session_queue.h"
@@ -16,7 +17,10 @@ namespace segue::router::mqtt {
 /// Carries out SUBSCRIBE and UNSUBSCRIBE packets, one filter after the other. It skips each request
 /// whose result the catalog already has, so a subscription can be repeated while the catalog has no
 /// leader. That also lets it send the requests of many filters ahead, which then share a commit.
-/// Not thread-safe.
+///
+/// It also reviews the session's subscriptions when that is resumed, and when its user's rights
+/// change. A review suspends those that the user may not have, and resumes the others. Not
+/// thread-safe.
 class Subscriber {
  public:
   Subscriber(Context& context, SessionQueue& queue, SubscriptionTable& table,
@@ -25,12 +29,18 @@ class Subscriber {
 
   /// Starts a SUBSCRIBE or UNSUBSCRIBE. Requires idle().
   void start(Type type, Subscribe packet);
-  /// Loads the subscriptions of a resumed session, checks their permissions, and joins the shared
-  /// ones. Calls `done`, or fails the connection. Requires idle().
+  /// Loads and reviews the subscriptions of a resumed session. Calls `done`, or fails the
+  /// connection. Requires idle().
   void resume(std::function<void()> done);
-  /// Continues the current packet.
+  /// Continues the current packet or review, or starts a review if one is due.
   void advance();
   bool idle() const { return job_ == nullptr; }
+  /// Returns true if the table was up to date, also with the user's rights, at the last advance().
+  bool allows_deliveries() const { return idle() && reviewed_rights_.has_value(); }
+  /// Returns when advance() must check whether a right has returned.
+  TimePoint next_timer() const { return check_rights_at_; }
+  /// Adds the subscriptions, and the latest refusal.
+  void describe(v1::MqttConnection& connection) const;
   /// Returns true if the session's queue or a shared subscription depends on the consumer.
   bool uses(std::uint64_t consumer) const {
     return consumer == queue_.consumer() || table_.find(consumer) != nullptr ||
@@ -43,7 +53,7 @@ class Subscriber {
   struct Job {
     Type type;
     Subscribe packet;
-    std::function<void()> on_resumed = {};
+    std::function<void()> on_reviewed = {};  // set only for a review, whose packet has all filters
     /// The results of the filters that have ended, which makes its size the current filter's index.
     std::string reasons = {};
     Outcome error = {};          // the latest
@@ -60,12 +70,21 @@ class Subscriber {
   Step load_bindings();
   /// Does what precedes the first filter of a packet. Returns kRetryLater if that must wait.
   Step prepare();
+  /// Returns false for a token and for an anonymous client, whose rights never change.
+  bool has_catalog_user() const {
+    return !context_.client.principal.name.empty() && context_.client.principal.token == nullptr;
+  }
+  void start_review_if_due();
+  /// Checks that the user may receive the messages of a subscription that it already has.
+  Status check_rights(const Subscription& subscription) const;
+  void review_filter();
+  void suspend(const Outcome& cause);
   /// Sends the binds and unbinds of the next filters without waiting for each reply. A request that
   /// fails is repeated in its filter's turn.
   void send_ahead();
   void send_ahead(v1::Request message, std::function<void()> on_success = {});
   void unbind_ahead(const std::string& filter);
-  std::string shared_queue() const;
+  std::string shared_queue() const { return shared_queue_name(entry().filter); }
   /// Returns true if the session has the permissions for a request.
   bool may_send(const v1::Request& message) const;
   /// Returns the first request of the current filter that the session has no permission for.
@@ -101,6 +120,11 @@ class Subscriber {
   /// The highest binding number that load_bindings() has seen. Unset once it need not run again.
   std::optional<std::uint64_t> loaded_through_;
   std::unique_ptr<Job> job_;
+  /// The Users::rights_hash() of the latest review. Unset while another review is due.
+  std::optional<std::size_t> reviewed_rights_ = 0;
+  TimePoint check_rights_at_ = TimePoint::max();
+  /// The latest filter that was refused, and the reason.
+  std::unique_ptr<std::pair<std::string, std::string>> refusal_;
   bool sends_retained_ = false;  // for the current filter
 };
 

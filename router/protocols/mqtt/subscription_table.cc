@@ -3,7 +3,8 @@
 #include <algorithm>
 
 #include "common/names/mqtt_names.h"
-#include "router/protocols/mqtt/topics.h"
+#include "common/names/mqtt_topics.h"
+#include "common/proto_helpers/mqtt_binding.h"
 
 namespace segue::router::mqtt {
 
@@ -12,36 +13,14 @@ namespace {
 constexpr std::size_t kMaxSubscriptions = 10'000;
 // Each delivery is compared with every one of these.
 constexpr std::size_t kMaxScannedSubscriptions = 1000;
-constexpr std::uint32_t kMaxSubscriptionId = (1 << 28) - 1;
 
 bool needs_scan(std::string_view filter) {
-  return is_shared(filter) || filter.find_first_of("+#*") != std::string_view::npos;
+  return is_shared_filter(filter) || filter.find_first_of("+#*") != std::string_view::npos;
 }
 
 std::uint64_t bytes_of(const Subscription& subscription) {
   constexpr std::uint64_t kContainerBytes = 160;
   return sizeof(Subscription) + kContainerBytes + 3 * subscription.filter.size();
-}
-
-const v1::FieldValue& field_of(const google::protobuf::Map<std::string, v1::FieldValue>& fields,
-                               const char* name) {
-  const auto found = fields.find(name);
-  return found == fields.end() ? v1::FieldValue::default_instance() : found->second;
-}
-
-std::string guess_filter(std::string key) {
-  std::ranges::replace(key, '.', '/');
-  std::ranges::replace(key, '*', '+');
-  return key;
-}
-
-/// Returns the filter that the binding's argument names, or else the one that its key suggests.
-std::string filter_of(const v1::BindingDefinition& binding) {
-  const std::string& stored = field_of(binding.arguments(), kMqttFilterArgument).string_value();
-  const std::string& key = binding.routing_key();
-  if (key == (is_shared(stored) ? kMqttMembershipKey : routing_key_of_topic(stored))) return stored;
-  const std::string filter = guess_filter(key);
-  return is_shared(filter) || routing_key_of_topic(filter) != key ? "" : filter;
 }
 
 }  // namespace
@@ -66,6 +45,8 @@ void Match::add(const Subscription& subscription, const Message& message,
   // A message from another protocol has no real topic, so only its routing key counts.
   const bool by_key = !message.from_mqtt || subscription.is_imported;
   if (by_key ? !has_key : !filter_matches(filter, message.topic)) return;
+  suspended |= subscription.is_suspended;
+  if (subscription.is_suspended) return;
   matched = true;
   const SubscriptionOptions& options = subscription.options;
   if (options.no_local && message.client_id == client_id) return;
@@ -113,17 +94,11 @@ Subscription& SubscriptionTable::set(const std::string& filter,
 }
 
 void SubscriptionTable::restore(const v1::BindingDefinition& binding, std::uint64_t read_at) {
-  const std::string filter = filter_of(binding);
-  if (!is_valid_filter(filter) || !has_room(filter)) return;
-  const auto& fields = field_of(binding.arguments(), kMqttOptionsArgument).table_value().fields();
-  const std::int64_t qos = fields.contains("qos") ? field_of(fields, "qos").int_value() : 1;
-  const std::int64_t id = field_of(fields, "id").int_value();
-  const SubscriptionOptions options{
-      static_cast<std::uint8_t>(std::clamp<std::int64_t>(qos, 0, is_shared(filter) ? 1 : 2)),
-      field_of(fields, "no-local").bool_value(),
-      field_of(fields, "retain-as-published").bool_value(),
-      static_cast<std::uint32_t>(std::clamp<std::int64_t>(id, 0, kMaxSubscriptionId))};
-  Subscription& subscription = set(filter, options);
+  const auto stored = subscription_of_binding(binding.routing_key(), binding.arguments());
+  if (!stored || !has_room(stored->filter())) return;
+  Subscription& subscription =
+      set(stored->filter(), {static_cast<std::uint8_t>(stored->qos()), stored->no_local(),
+                             stored->retain_as_published(), stored->id()});
   subscription.bindings.push_back(binding.number());
   subscription.read_at = read_at;
   subscription.is_imported = !binding.arguments().contains(kMqttFilterArgument);
@@ -134,7 +109,11 @@ void SubscriptionTable::adopt(const std::string& filter) {
   if (found == nullptr || !found->is_imported || found->filter == filter) return;
   const Subscription imported = *found;
   remove(imported.filter);
-  if (find(filter) == nullptr) set(filter, imported.options).is_imported = true;
+  if (find(filter) == nullptr) {
+    Subscription& adopted = set(filter, imported.options);
+    adopted.is_imported = true;
+    adopted.is_suspended = imported.is_suspended;
+  }
   std::vector<std::uint64_t>& bindings = find(filter)->bindings;
   bindings.insert(bindings.begin(), imported.bindings.begin(), imported.bindings.end());
 }
@@ -146,7 +125,12 @@ void SubscriptionTable::remove(const std::string& filter) {
   for (auto [entry, end] = literal_.equal_range(subscription.key); entry != end;)
     entry = entry->second == &subscription ? literal_.erase(entry) : std::next(entry);
   if (subscription.options.no_local) --no_local_count_;
-  memory_bytes_ -= bytes_of(subscription);
+  if (subscription.is_suspended && !is_shared_filter(filter) &&
+      withdrawn_.size() < kMaxScannedSubscriptions) {
+    withdrawn_.push_back(subscription);
+  } else {
+    memory_bytes_ -= bytes_of(subscription);
+  }
 }
 
 Match SubscriptionTable::match(const Message& message, std::string_view client_id) const {
@@ -154,9 +138,11 @@ Match SubscriptionTable::match(const Message& message, std::string_view client_i
   for (auto [entry, end] = literal_.equal_range(message.routing_key); entry != end; ++entry)
     result.add(*entry->second, message, client_id);
   for (const Subscription* subscription : scanned_) {
-    if (!is_shared(subscription->filter)) result.add(*subscription, message, client_id);
+    if (!is_shared_filter(subscription->filter)) result.add(*subscription, message, client_id);
   }
-  if (!result.routed && !result.matched) result.add_unrouted(highest_qos_.value_or(1));
+  for (const Subscription& subscription : withdrawn_) result.add(subscription, message, client_id);
+  if (!result.routed && !result.matched && !result.suspended)
+    result.add_unrouted(highest_qos_.value_or(1));
   return result;
 }
 

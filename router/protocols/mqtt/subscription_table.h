@@ -26,6 +26,9 @@ struct Subscription {
   /// True if the binding stores no filter, as after a migration from RabbitMQ. `filter` is then a
   /// guess, and `key` decides which messages match.
   bool is_imported = false;
+  /// True while the subscription delivers nothing, because its user has lost the right to it, or
+  /// because its group cannot be joined. The session keeps it.
+  bool is_suspended = false;
   /// The cluster time until which the subscription may have read retained messages, or 0.
   std::uint64_t read_at = 0;
 };
@@ -47,6 +50,8 @@ struct Match {
   /// True if a binding has selected the message, and if a filter matches its topic.
   bool routed = false;
   bool matched = false;
+  /// True if a suspended subscription matches, which counts for none of the other fields.
+  bool suspended = false;
   /// True if a matching subscription remains after the No Local option.
   bool wanted = false;
   /// The highest QoS of those subscriptions.
@@ -72,7 +77,7 @@ class SubscriptionTable {
   /// could reach it with `others` more.
   bool has_room(const std::string& filter, std::size_t others = 0) const;
   /// Returns the number of subscriptions with which match() compares every message.
-  std::size_t scanned_count() const { return scanned_.size(); }
+  std::size_t scanned_count() const { return scanned_.size() + withdrawn_.size(); }
   bool has_no_local() const { return no_local_count_ > 0; }
   std::uint64_t memory_bytes() const { return memory_bytes_; }
 
@@ -95,6 +100,9 @@ class SubscriptionTable {
   std::multimap<std::string_view, const Subscription*> literal_;
   /// The other subscriptions, including the shared ones.
   std::vector<const Subscription*> scanned_;
+  /// The suspended subscriptions that the client has ended. The queue may still hold their
+  /// messages.
+  std::vector<Subscription> withdrawn_;
   std::size_t no_local_count_ = 0;
   /// The highest QoS that the connection has been granted, even if it has unsubscribed since.
   std::optional<std::uint8_t> highest_qos_;

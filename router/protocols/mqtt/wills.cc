@@ -16,7 +16,9 @@ constexpr std::size_t kMaxRunningWills = 1024;
 Will::Will(const Publish& message, const std::string& exchange)
     : topic(message.topic),
       payload(message.payload),
-      delay_seconds(message.properties.number_or(PropertyId::kWillDelay, 0)) {
+      delay_seconds(message.properties.number_or(PropertyId::kWillDelay, 0)),
+      qos(message.qos),
+      retain(message.retain) {
   v1::MessageHeader parsed;
   parsed.set_exchange(exchange);
   fill_header(message, 0, parsed);
@@ -132,12 +134,11 @@ void Wills::start(Pending pending) {
   const std::uint64_t number = ++last_number_;
   const std::int64_t now_ms = services_.time.wall_ms;
   const Will& will = pending.will;
-  Principal& user = pending.client.principal;
+  const Principal& user = pending.client.principal;
   if (user.name.empty() && services_.catalog.state().users().count() > 0) {
     report_failure(pending.client, "the client did not log in, but the cluster now has users");
     return finish(pending.client, will.memory_bytes());
   }
-  user.expired = user.token != nullptr && user.token->expires_ms <= now_ms;
   Courier::Job job{pending.client, producer_id(*pending.client.fence, FencedProducer::kWill)};
   v1::MessageHeader& header = job.header;
   SEGUE_CHECK(header.ParseFromString(will.header));

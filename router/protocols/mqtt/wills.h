@@ -25,10 +25,13 @@ struct Will {
   std::string header;  // a serialized MessageHeader whose expires_ms counts from 0
   std::string payload;
   std::uint32_t delay_seconds;
+  std::uint8_t qos;
+  bool retain;
 };
 
 /// Publishes the wills of the connections that have ended, each after its delay and with the rights
-/// that its user has at that time. They are kept only in memory. Not thread-safe.
+/// that its user has at that time. A token's rights last for the will, because the token's expiry
+/// may be what ends the connection. Wills are kept only in memory. Not thread-safe.
 class Wills {
  public:
   /// Calls `on_finished` when a will that was due has been published or dropped.

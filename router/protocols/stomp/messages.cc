@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/names/rabbitmq_names.h"
 #include "router/base/url.h"
 #include "router/protocols/stomp/destinations.h"
 #include "router/rabbitmq/fields.h"
@@ -33,8 +34,10 @@ constexpr TextHeader kTextHeaders[] = {
 constexpr std::string_view kConvertedHeaders[] = {"destination", "persistent", "priority",
                                                   "timestamp"};
 // An application header with one of these names would mislead the subscriber.
-constexpr std::string_view kBrokerHeaders[] = {"destination", "subscription",   "message-id", "ack",
-                                               "redelivered", "content-length", "user-id"};
+constexpr std::string_view kBrokerHeaders[] = {"destination", "subscription", "message-id",
+                                               "ack",         "redelivered",  "content-length",
+                                               "user-id",     "receipt",      kDeliveryCountHeader,
+                                               kStreamOffset};
 
 /// Returns true if a client could take `name` for one of kBrokerHeaders. Some clients ignore the
 /// case of a name, or trim any Unicode white space around it.

@@ -17,7 +17,6 @@ namespace segue::router::stomp {
 namespace {
 
 constexpr std::string_view kIdPrefix = "T_";
-constexpr char kDeliveryCountHeader[] = "x-delivery-count";
 
 /// Returns the name of the subscription that a SUBSCRIBE or an UNSUBSCRIBE refers to.
 Result<std::string> subscription_name(const Frame& frame) {
@@ -97,6 +96,7 @@ Result<Step> Subscriptions::subscribe(const Frame& frame) {
   }
   SEGUE_ASSIGN_OR_RETURN(request, consume_request(frame, subscription.mode));
   request.mutable_consume()->set_tag(printable(name));
+  request.mutable_consume()->set_destination(printable(frame.text("destination")));
   Callback done = receipt_for(frame, context_.receipts);
   if (!destination.exchange.empty()) {
     request.mutable_consume()->set_cancel_on_restart(true);
@@ -306,15 +306,12 @@ void Subscriptions::clear() {
 
 // ---- deliveries
 
-std::string Subscriptions::convert_header(std::string_view serialized, bool has_count,
-                                          bool has_offset, v1::MessageHeader& header) const {
+std::string Subscriptions::convert_header(std::string_view serialized,
+                                          v1::MessageHeader& header) const {
   context_.spend(4 * serialized.size());
   // The publisher's router has checked that the header can be parsed.
   if (!header.ParseFromArray(serialized.data(), static_cast<int>(serialized.size())))
     header.Clear();
-  rabbitmq::Fields& fields = *header.mutable_properties()->mutable_headers();
-  if (has_count) fields.erase(kDeliveryCountHeader);
-  if (has_offset) fields.erase(std::string(kStreamOffset));
   std::string lines;
   context_.output.append_header(lines, "destination",
                                 format_destination(header.exchange(), header.routing_key()));
@@ -350,8 +347,7 @@ void Subscriptions::on_delivery(const DeliveredBatch& delivery) {
   for (std::uint32_t message = 0; message < delivery.count(); ++message) {
     const std::optional<std::uint64_t> offset = delivery.offset(message);
     if (message == 0 || messages.header_number(message) != messages.header_number(message - 1))
-      shared_lines =
-          convert_header(messages.header(message), reports_count, offset.has_value(), header);
+      shared_lines = convert_header(messages.header(message), header);
     const std::string id = fmt::format("{}@@{}@@{}", name, context_.session_name,
                                        subscription.tag_offset + delivery.tag(message));
     lines.clear();

@@ -75,8 +75,7 @@ class Subscriptions {
   void end(std::uint64_t consumer);
   /// Parses a serialized header into `header`, and returns the lines that its messages have in
   /// common.
-  std::string convert_header(std::string_view serialized, bool has_count, bool has_offset,
-                             v1::MessageHeader& header) const;
+  std::string convert_header(std::string_view serialized, v1::MessageHeader& header) const;
 
   Context& context_;
   std::map<std::uint64_t, Subscription> consumers_;            // including the ended ones

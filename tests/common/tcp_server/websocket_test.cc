@@ -41,7 +41,8 @@ TEST(WebSocketUpgrade, AnswersTheExampleOfTheSpecification) {
 
 TEST(WebSocketUpgrade, AcceptsVariants) {
   for (const std::string& request :
-       {upgrade_with("/ws", "/ws?token=1"), upgrade_with("websocket", "WebSocket"),
+       {upgrade_with("/ws", "/ws?token=1"), upgrade_with("/ws", "/mqtt"),
+        upgrade_with("/ws", "/?a"), upgrade_with("websocket", "WebSocket"),
         upgrade_with("chat, mqtt", "mqttv3.1"),
         upgrade_with("chat, mqtt", "chat\r\nsec-websocket-protocol: mqtt"),
         upgrade_with("Host", "Origin: https://App.example.com\r\nHost"),
@@ -60,7 +61,7 @@ TEST(WebSocketUpgrade, ExplainsEachRefusal) {
            {"GET /ws HTTP/1.1\r\n\r\n", "400", "only WebSocket"},
            {upgrade_with("HTTP/1.1", "HTTP/1.0"), "400", "only WebSocket"},
            {upgrade_with("Host", "Content-Length: 5\r\nHost"), "400", "only WebSocket"},
-           {upgrade_with("/ws", "/mqtt?secret"), "404", "'/mqtt'; connect to /ws"},
+           {upgrade_with("/ws", "/chat?secret"), "404", "'/chat'; connect to /ws"},
            {upgrade_with(": 13", ": 8"), "426", "must be 13"},
            {upgrade_with("dGhl", ""), "400", "Sec-WebSocket-Key"},
            {upgrade_with(", mqtt", ""), "400", "must offer mqtt"},

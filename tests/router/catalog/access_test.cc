@@ -208,7 +208,7 @@ TEST_F(AccessTest, KeepsDeathHeadersOnlyIfThePublisherCouldReachTheirQueues) {
   const auto kept = [&](const std::string& user, const std::string& name, const char* queue) {
     v1::MessageHeader header;
     (*header.mutable_properties()->mutable_headers())[name].set_string_value(queue);
-    const bool removed = remove_untrusted_deaths(users_, user, "/", header);
+    const bool removed = remove_untrusted_history(users_, user, "/", header);
     EXPECT_EQ(removed, header.properties().headers().empty());
     return !removed;
   };

@@ -1,0 +1,335 @@
+// The commands about MQTT clients and retained messages.
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "cli/commands/commands.h"
+#include "cli/connection/clients_command.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/outcome.h"
+#include "cli/terminal/table_output.h"
+#include "client/operator_calls.h"
+#include "common/crypto/base64.h"
+#include "common/json/objects/mqtt_json.h"
+#include "common/json/objects/object_json.h"
+#include "common/names/mqtt_names.h"
+#include "common/names/mqtt_topics.h"
+
+namespace segue::cli {
+
+namespace {
+
+constexpr std::size_t kShownPayloadBytes = 60;
+
+std::string expiry_text(const MqttClient& client) {
+  if (client.queue && client.queue->has_expires_in_ms())
+    return "in " + human_duration(client.queue->expires_in_ms());
+  const std::optional<std::int64_t> seconds = client.expiry_seconds();
+  if (!seconds) return "never";
+  if (*seconds == 0) return "at disconnect";
+  return human_duration(static_cast<std::uint64_t>(*seconds) * 1000) + " after disconnect";
+}
+
+std::string backlog_text(const MqttClient& client) {
+  return client.backlog() ? grouped(*client.backlog()) : "unknown";
+}
+
+std::string start_of(std::string_view payload) {
+  if (!is_utf8(payload) || payload.find('\0') != payload.npos) return "(binary)";
+  if (payload.size() <= kShownPayloadBytes) return std::string(payload);
+  payload = payload.substr(0, kShownPayloadBytes);
+  while (!is_utf8(payload)) payload.remove_suffix(1);
+  return std::string(payload) + "...";
+}
+
+std::string will_text(const v1::MqttConnection& connection) {
+  if (!connection.has_will()) return "none";
+  const v1::MqttConnection::Will& will = connection.will();
+  std::string text =
+      fmt::format("{}, QoS {}, {}{}", will.topic(), will.qos(), human_bytes(will.payload_bytes()),
+                  will.retain() ? ", retained" : "");
+  if (will.delay_seconds() > 0)
+    text += ", after " + human_duration(std::uint64_t{will.delay_seconds()} * 1000);
+  return text;
+}
+
+std::string subscription_text(const v1::MqttSubscription& subscription) {
+  return fmt::format("{}, QoS {}{}{}{}", subscription.filter(), subscription.qos(),
+                     subscription.no_local() ? ", no local" : "",
+                     subscription.retain_as_published() ? ", retain as published" : "",
+                     subscription.suspension().empty() ? "" : ", suspended");
+}
+
+class MqttList final : public ClientsCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(text_, {"TEXT", "list only the clients whose id contains this text", false});
+    declare_json(options, "print a JSON array");
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    array_.begin_array();
+    const auto fetch = [&](RequestSender& sender) -> Status {
+      SEGUE_ASSIGN_OR_RETURN(names, list_mqtt_clients(sender, session_options_.home()));
+      std::erase_if(names, [&](const auto& name) { return name.id.find(text_) == name.id.npos; });
+      return each_mqtt_client(sender, names, [&](const MqttClient& client) {
+        add(client);
+        return Status();
+      });
+    };
+    return list(console, connection, "list the MQTT clients", fetch,
+                [&] { return json_ ? array_.end_array().take() + "\n" : table_.text(); });
+  }
+
+ private:
+  void add(const MqttClient& client) {
+    if (json_) {
+      array_.raw(mqtt_client_json(client, session_options_.home()));
+      return;
+    }
+    const std::optional<v1::SessionDescription>& link = client.connection;
+    table_.add({client.id, client.is_connected() ? "connected" : "offline", backlog_text(client),
+                grouped(client.subscription_count()), expiry_text(client),
+                link && !link->user().empty() ? link->user() : "-", link ? link->address() : "-",
+                link ? short_connection_id(link->router(), link->id()) : "-"});
+  }
+
+  std::string text_;
+  JsonWriter array_;
+  Table table_{{{"CLIENT"},
+                {"STATE"},
+                {"BACKLOG", Table::Align::kRight},
+                {"SUBSCRIPTIONS", Table::Align::kRight},
+                {"EXPIRY"},
+                {"USER"},
+                {"ADDRESS"},
+                {"CONNECTION"}}};
+};
+
+/// Base class of the commands about one client.
+class MqttClientCommand : public ClientsCommand {
+ protected:
+  virtual int run_for(Console& console, client::Connection& connection,
+                      const MqttClient& client) = 0;
+
+  std::string id_;
+
+ private:
+  int run_with(Console& console, client::Connection& connection) final {
+    std::optional<MqttClient> client;
+    const auto fetch = [&](RequestSender& sender) -> Status {
+      SEGUE_ASSIGN_OR_RETURN(found, find_mqtt_client(sender, id_));
+      client = std::move(found);
+      return {};
+    };
+    const int code =
+        list(console, connection, "find MQTT client " + in_quotes(id_), fetch, [] { return ""; });
+    if (client) return std::max(code, run_for(console, connection, *client));
+    if (code != kExitOk) return code;
+    return fail(console,
+                fmt::format("virtual host {} has no connection or session of MQTT client {}; check "
+                            "--vhost, and search the routers' logs for the id",
+                            in_quotes(session_options_.home()), in_quotes(id_)),
+                kExitRefused);
+  }
+};
+
+class MqttShow final : public MqttClientCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(id_, {"CLIENT", "the client id"});
+    declare_json(options);
+  }
+
+  int run_for(Console& console, client::Connection&, const MqttClient& client) override {
+    if (json_) {
+      console.write(mqtt_client_details_json(client, session_options_.home()) + "\n");
+      return kExitOk;
+    }
+    Table table({{"client"}, {printable(client.id)}});
+    table.add({"state", client.is_connected() ? "connected" : "offline"});
+    if (const std::optional<v1::SessionDescription>& link = client.connection) {
+      table.add(
+          {"connection",
+           fmt::format("{}, {} from {}, since {}", short_connection_id(link->router(), link->id()),
+                       protocol_name(*link), link->address(), local_time(link->opened_ms()))});
+      if (!link->user().empty()) table.add({"user", link->user()});
+      const std::uint32_t seconds = link->mqtt().keep_alive_seconds();
+      table.add({"keep alive", seconds == 0 ? "none" : fmt::format("{} s", seconds)});
+      table.add({"will", will_text(link->mqtt())});
+    }
+    table.add({"expiry", expiry_text(client)});
+    table.add({"backlog", backlog_text(client)});
+    for (const v1::MqttSubscription& subscription : client.subscriptions)
+      table.add({"subscription", subscription_text(subscription)});
+    if (client.subscription_count() > client.subscriptions.size())
+      table.add({"subscriptions", grouped(client.subscription_count()) + " in all"});
+    console.write(table.text() + "\n" + printable(diagnose_mqtt_client(client).text) + "\n");
+    return kExitOk;
+  }
+};
+
+class MqttDelete final : public MqttClientCommand {
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(id_, {"CLIENT", "the client id"});
+    options.flag(yes_, {"yes", 'y', "", "do not ask for confirmation"});
+    declare_json(options, "print the outcome as JSON");
+  }
+
+  int run_for(Console& console, client::Connection& connection, const MqttClient& client) override {
+    if (!yes_) {
+      console.note(fmt::format("segue: this deletes the session of {} with {} and {} messages",
+                               in_quotes(id_), counted(client.subscription_count(), "subscription"),
+                               backlog_text(client)));
+      if (!console.confirm("delete it")) return kExitRefused;
+    }
+    const client::Result<v1::Reply> deleted = call(connection.admin(), deletion_request(client));
+    if (!deleted)
+      return report(console, "delete the session of " + in_quotes(id_), deleted.error());
+    print_outcome(console, json_, "session", id_, "deleted");
+    return kExitOk;
+  }
+
+ private:
+  bool yes_ = false;
+};
+
+class MqttRetained final : public SessionCommand {
+ public:
+  Status check(const OptionTable& /*options*/) override {
+    const Status valid = check_topic_filter(filter_);
+    return valid ? valid : usage_error(valid.message());
+  }
+
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(filter_, {"FILTER", "a topic or a topic filter (default: #)", false});
+    options.number(count_, {"count", 'n', "N", "stop after N topics; 0 lists all (default: 100)"},
+                   0, UINT32_MAX);
+    declare_json(options, "print a JSON array, with whole payloads");
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    std::uint64_t shown = 0;
+    std::string after;
+    if (json_) console.write("[");
+    for (bool more = true; more;) {
+      const auto page =
+          connection.admin().browse_keys(kMqttRetainedQueue, level_key_of_topic(filter_), after);
+      // The queue does not exist until the first message is retained.
+      if (!page && page.error().code == client::ErrorCode::kNotFound) break;
+      if (!page) return report(console, "read the retained messages", page.error());
+      more = page->more;
+      after = page->through_key;
+      for (const client::Message& message : page->messages) {
+        v1::MqttProperties exact;
+        exact.ParseFromString(message.header.properties.mqtt_encoding.value_or(""));
+        const std::string topic = topic_of_message(message.header.routing_key, exact.topic());
+        if (!filter_matches(filter_, topic)) continue;
+        if (shown == count_ && count_ != 0) {
+          console.note("segue: more topics match; use a narrower filter, or --count 0");
+          more = false;
+          break;
+        }
+        if (json_ && shown > 0) console.write(",");
+        add(console, topic, exact.qos(), message.body);
+        ++shown;
+      }
+    }
+    console.write(json_ ? "]\n" : table_.empty() ? "" : table_.text());
+    if (shown > 0) return kExitOk;
+    console.note("segue: nothing is retained under " + in_quotes(filter_));
+    return kExitNothing;
+  }
+
+ private:
+  void add(Console& console, const std::string& topic, std::uint32_t qos,
+           std::string_view payload) {
+    if (!json_) {
+      return table_.add(
+          {topic, std::to_string(qos), human_bytes(payload.size()), start_of(payload)});
+    }
+    const bool is_text = is_utf8(payload);
+    JsonWriter json;
+    json.begin_object().field("topic", topic).field("qos", qos);
+    json.field("payload_bytes", std::uint64_t{payload.size()});
+    json.field("payload", is_text ? std::string(payload) : base64_encode(payload));
+    console.write(
+        json.field("payload_encoding", is_text ? "string" : "base64").end_object().take());
+  }
+
+  std::string filter_ = "#";
+  std::uint64_t count_ = 100;
+  Table table_{{{"TOPIC"}, {"QOS"}, {"SIZE", Table::Align::kRight}, {"PAYLOAD"}}};
+};
+
+class MqttRemoveRetained final : public SessionCommand {
+ public:
+  Status check(const OptionTable& /*options*/) override {
+    return is_valid_topic(topic_) ? Status() : usage_error("name one topic, without wildcards");
+  }
+
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(topic_, {"TOPIC", "the topic"});
+    declare_json(options, "print the outcome as JSON");
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    const std::string action = "remove the retained message of " + in_quotes(topic_);
+    const client::Result<v1::Reply> found = call(connection.admin(), browse_retained(topic_));
+    if (!found && found.error().code != client::ErrorCode::kNotFound)
+      return report(console, action, found.error());
+    const bool is_absent = !found || found->browse_ok().positions().empty();
+    if (!is_absent) {
+      const auto removed = call(connection.admin(), remove_retained(found->browse_ok()));
+      if (!removed) return report(console, action, removed.error());
+    }
+    print_outcome(console, json_, json_ ? "topic" : "retained message", topic_,
+                  is_absent ? "absent" : "deleted");
+    return kExitOk;
+  }
+
+ private:
+  std::string topic_;
+};
+
+}  // namespace
+
+std::vector<CommandEntry> mqtt_commands() {
+  return {
+      {"mqtt list", "list MQTT clients, connected or not",
+       "Lists the clients of one virtual host that have a session or a connection, as far as you "
+       "may see their queues and connections.\n\n"
+       "Examples:\n"
+       "  segue mqtt list\n"
+       "  segue mqtt list pump- --json\n",
+       make_command<MqttList>},
+      {"mqtt show", "show an MQTT client's session, and why it receives nothing",
+       "Shows the connection, the will, the expiry, the backlog and up to 1,000 subscriptions. See "
+       "docs/how-to/troubleshoot-a-device.md.\n\n"
+       "Example:\n  segue mqtt show pump-7\n",
+       make_command<MqttShow>},
+      {"mqtt delete", "delete an MQTT client's session",
+       "Deletes the subscriptions and the backlog, and closes the connection. A client that "
+       "reconnects starts a new session.\n\n"
+       "Example:\n  segue mqtt delete pump-7 --yes\n",
+       make_command<MqttDelete>},
+      {"mqtt retained", "list retained messages",
+       "Requires an administrator. As in a subscription, a filter that starts with a wildcard "
+       "leaves out the topics that start with $. Exits with 3 if nothing matches.\n\n"
+       "Examples:\n"
+       "  segue mqtt retained 'plant/+/status'\n"
+       "  segue mqtt retained --count 0 --json\n",
+       make_command<MqttRetained>},
+      {"mqtt remove-retained", "remove the retained message of a topic",
+       "Requires an administrator. Current subscribers are not notified.\n\n"
+       "Example:\n  segue mqtt remove-retained plant/pump-7/status\n",
+       make_command<MqttRemoveRetained>},
+  };
+}
+
+}  // namespace segue::cli

@@ -1,0 +1,26 @@
+#include "cli/connection/clients_command.h"
+
+#include <fmt/core.h>
+
+#include <set>
+
+#include "cli/terminal/exit_codes.h"
+#include "client/operator_calls.h"
+#include "common/base/utf8.h"
+
+namespace segue::cli {
+
+int ClientsCommand::list(Console& console, client::Connection& connection, const std::string& what,
+                         const std::function<Status(RequestSender&)>& fetch,
+                         const std::function<std::string()>& output) {
+  std::set<std::string> missing;
+  const client::Status listed = run_listing(connection.admin(), fetch, &missing);
+  if (!listed) return report(console, what, listed.error());
+  console.write(output());
+  for (const std::string& router : missing)
+    console.note(fmt::format("segue: router {} did not answer, so its clients are missing",
+                             printable(router)));
+  return missing.empty() ? kExitOk : kExitRefused;
+}
+
+}  // namespace segue::cli
