@@ -6,8 +6,8 @@ import {h} from './dom.js';
 import {count, dateTime, duration, rate} from './format.js';
 import {hasRole, session} from './session.js';
 import {buttons, list, number, text, vhostColumn} from './table.js';
-import {badge, button, card, chips, exchangeLink, facts, header, loaded, muted, queueLink,
-  rowButton, tile} from './widgets.js';
+import {badge, button, card, chips, exchangeLink, facts, header, loaded, mqttClientLink, muted,
+  queueLink, rowButton, tile} from './widgets.js';
 
 // Each router visits every session to build these lists.
 const seconds = (data) => Math.max(5, (data?.total_count ?? 0) / 500);
@@ -97,9 +97,11 @@ export const consumerList = (scope, {within, ...options}) => list(scope, {
   seconds,
   noun: 'consumers',
   hint: unlessLimited('Consumers appear here while they are subscribed.'),
-  columns: () => [
+  columns: (rows) => [
     within !== 'queue' &&
       text('Queue', ({queue}) => queueLink(queue.vhost, queue.name), 'queue.name'),
+    rows.some((row) => row.destination) &&
+      text('Destination', (row) => row.destination && h('code', row.destination)),
     options.main && vhostColumn(({queue}) => queue.vhost),
     within !== 'connection' &&
       text('Client', ({channel_details: channel, client_name: name}) =>
@@ -171,6 +173,8 @@ export function connectionPage(scope, id) {
   ]);
   const heading = ({name, node, ...connection}) =>
     header(clientName(connection) || shortId(name, node), `Connection ${shortId(name, node)}`,
+      connection.protocol.includes('MQTT') && clientName(connection) &&
+        mqttClientLink(connection.vhost, clientName(connection), 'Show the MQTT client'),
       mayClose(connection.user) &&
         button('Close', () => closeConnection(name, node, clientName(connection)), 'danger'));
   return () => [

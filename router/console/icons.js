@@ -11,6 +11,8 @@ const PATHS = {
   exchanges: 'M2 10h5l4-5h6M7 10l4 5h6M15 3l2 2-2 2M15 13l2 2-2 2',
   connections: 'M7 2v4M13 2v4M5 6h10v3a5 5 0 0 1-10 0zM10 14v4',
   consumers: 'M10 3v9M6.5 8.5L10 12l3.5-3.5M3 12v5h14v-5',
+  'mqtt-clients': 'M5 5h10v10H5zM8 2v3M12 2v3M8 15v3M12 15v3M2 8h3M2 12h3M15 8h3M15 12h3',
+  'mqtt-topics': 'M8 3L6 17M14 3l-2 14M3.5 7.5H17M3 12.5h13.5',
   users: `${circle(10, 6.5, 3.5)}M3.5 17.5a6.5 5 0 0 1 13 0`,
   vhosts: 'M10 2.5l8 4.5-8 4.5L2 7zM2 12.5l8 4.5 8-4.5',
   policies: `M3 6h2M9 6h8M3 14h8M15 14h2${circle(7, 6, 2)}${circle(13, 14, 2)}`,

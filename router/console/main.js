@@ -10,6 +10,7 @@ import {exchangePage, exchangesPage} from './exchanges.js';
 import {clock, plural} from './format.js';
 import {icon} from './icons.js';
 import {loginPage} from './login.js';
+import {mqttClientPage, mqttClientsPage, mqttTopicsPage} from './mqtt.js';
 import {nodePage} from './node.js';
 import {alarmBanner, overviewPage} from './overview.js';
 import {policiesPage} from './policies.js';
@@ -34,6 +35,8 @@ const SECTIONS = [
   {id: 'exchanges', title: 'Exchanges', page: exchangesPage, detail: exchangePage},
   {id: 'connections', title: 'Connections', page: connectionsPage, detail: connectionPage},
   {id: 'consumers', title: 'Consumers', page: consumersPage},
+  {id: 'mqtt-clients', title: 'MQTT clients', page: mqttClientsPage, detail: mqttClientPage},
+  {id: 'mqtt-topics', title: 'MQTT topics', page: mqttTopicsPage},
   {id: 'trace', title: 'Trace', page: tracePage, role: 'monitoring'},
   {id: 'users', title: 'Users', page: usersPage, group: 'Administration', role: 'administrator'},
   {id: 'vhosts', title: 'Virtual hosts', page: vhostsPage},

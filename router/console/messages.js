@@ -1,7 +1,7 @@
-// Publishing a message, and browsing a queue's messages.
+// Publishing a message, and browsing a queue's messages or MQTT's retained ones.
 
-import {path, post, query} from './api.js';
-import {act, checkbox, input, openForm, pairs, textarea} from './dialog.js';
+import {path, post, query, remove} from './api.js';
+import {act, checkbox, confirmDelete, input, openForm, pairs, textarea} from './dialog.js';
 import {h} from './dom.js';
 import {bytes, dateTime, plural, sentence} from './format.js';
 import {destinations, explainRoute} from './route.js';
@@ -66,38 +66,39 @@ const otherHeaders = (headers) => Object.fromEntries(Object.entries(headers)
 const deaths = (headers) => h('ul', [headers['x-death']].flat().map((entry) =>
   h('li', deathText({...entry, time: entry?.time?.$timestamp_ms}))));
 
-/** `redrive(item)` is false if the message cannot be removed from its queue. */
-function message(item, redrive) {
+/** Shows a message, with the button `action` below it. A retained message has a `topic`. */
+function message(item, action) {
   const {headers, ...properties} = item.properties;
   const {death} = item;
   const binary = item.payload_encoding === 'base64';
-  return h('details.message', {key: item.id},
+  return h('details.message', {key: item.topic ?? item.id},
     h('summary',
-      h('span.key', item.routing_key),
+      h('span.key', {class: item.topic && 'topic'}, item.topic ?? item.routing_key),
       h('code', binary && badge('Base64'), item.payload.slice(0, 200)),
       death && [badge(cause(death.reason), 'warn'), h('time.muted', dateTime(death.time))],
+      item.topic && badge(`QoS ${item.qos}`),
       muted(bytes(item.payload_bytes))),
     h('div.body',
       facts(
         death && ['Dead-lettered', deaths(headers)],
-        ['Exchange', item.exchange || '(default)'],
-        ['Routing key', item.routing_key],
+        !item.topic && ['Exchange', item.exchange || '(default)'],
+        item.topic ? ['Topic', item.topic] : ['Routing key', item.routing_key],
         ['Properties', chips(properties)],
         ['Headers', chips(death ? otherHeaders(headers) : headers)]),
       h('pre', {tabindex: 0}, item.payload || muted('The body is empty.')),
       item.payload_bytes > MAX_BODY_BYTES &&
         muted(`Only the first ${bytes(MAX_BODY_BYTES)} are shown.`),
-      death && redrive && h('div.actions', button('Redrive this message', () => redrive(item)))));
+      action && h('div.actions', action)));
 }
 
 /**
- * Shows a page of messages. It reloads only on demand, so that it holds still while being read.
- * The view's argument says whether messages can be redriven.
+ * Loads the messages at `url` that match the parameters in `filter`, one page at a time. It reloads
+ * only on demand, so that a page holds still while being read. `view(action)` shows the page, and
+ * `action(item)` returns a message's button.
  */
-export function messagesCard(scope, queueUrl) {
+function browser(scope, url, filter) {
   let cursors = []; // of the pages after the first, up to the current one
-  const filter = {};
-  const poll = scope.poll(() => `${queueUrl}/messages?` +
+  const poll = scope.poll(() => `${url}?` +
     query({after: cursors.at(-1), count: PAGE_SIZE, truncate: MAX_BODY_BYTES, ...filter}),
   Infinity);
 
@@ -106,29 +107,37 @@ export function messagesCard(scope, queueUrl) {
     poll.refresh();
   };
 
-  function onchange({target}) {
-    filter[target.name] = target.value;
-    go([])();
-  }
-
-  const redrive = ({id}) => act(async () =>
-    `Moved the message to queue ${(await post(`${queueUrl}/redrive`, {id})).queue}.`);
-
   const nothing = (more) => (query(filter)
     ? empty('No messages match', more && 'The search stopped early. Choose Next to continue it.')
     : empty('No messages to show', 'Reload to look again.'));
 
-  const body = ({items, more, next}, canRedrive) => [
-    items.length ? items.map((item) => message(item, canRedrive && redrive)) : nothing(more),
+  const view = (action) => loaded(poll, ({items, more, next}) => [
+    items.length ? items.map((item) => message(item, action(item))) : nothing(more),
     (more || cursors.length > 0) && h('footer.pager',
       muted(`Page ${cursors.length + 1}`),
       h('div.actions',
         stepButton('Previous', cursors.length > 0 && go(cursors.slice(0, -1))),
         stepButton('Next', more && next !== cursors.at(-1) && go([...cursors, next])))),
-  ];
+  ]);
+
+  return {poll, reload: go([]), view};
+}
+
+/** Shows a queue's messages. The view's argument says whether they can be redriven. */
+export function messagesCard(scope, queueUrl) {
+  const filter = {};
+  const {poll, reload, view} = browser(scope, `${queueUrl}/messages`, filter);
+
+  function onchange({target}) {
+    filter[target.name] = target.value;
+    reload();
+  }
+
+  const redrive = ({id}) => act(async () =>
+    `Moved the message to queue ${(await post(`${queueUrl}/redrive`, {id})).queue}.`);
 
   return (canRedrive) => (poll.error?.forbidden ? card('Messages', null, loaded(poll)) :
-    card('Messages', [muted('Browsing changes nothing'), button('Reload', go([]))],
+    card('Messages', [muted('Browsing changes nothing'), button('Reload', reload)],
       h('div.toolbar', {onchange},
         h('input', {
           type: 'search',
@@ -139,5 +148,15 @@ export function messagesCard(scope, queueUrl) {
         h('select', {name: 'reason', 'aria-label': 'Cause of dead-lettering'},
           h('option', {value: ''}, 'All messages'), Object.entries(REASONS).map(([value, label]) =>
             h('option', {value}, `Dead letters: ${label}`)))),
-      loaded(poll, (page) => body(page, canRedrive))));
+      view((item) => canRedrive && item.death &&
+        button('Redrive this message', () => redrive(item)))));
+}
+
+/** Shows the retained MQTT messages whose topics match `filter`. */
+export function retainedCard(scope, vhost, filter) {
+  const url = path`mqtt/${vhost}/retained`;
+  const {reload, view} = browser(scope, url, {filter});
+  const removeButton = ({topic}) => button('Remove', () => confirmDelete('retained message', topic,
+    'New subscribers no longer receive it.', () => remove(`${url}?${query({topic})}`)), 'danger');
+  return () => card('Retained messages', button('Reload', reload), view(removeButton));
 }

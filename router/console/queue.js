@@ -12,10 +12,10 @@ import {messagesCard, publish} from './messages.js';
 import {oldestAge} from './queues.js';
 import {LiveSamples} from './samples.js';
 import {segmentsCard} from './segments.js';
-import {rightsIn} from './session.js';
+import {rightsIn, session} from './session.js';
 import {number, table, text} from './table.js';
-import {badge, banner, button, card, chips, facts, flags, header, loaded, meter, muted, tile}
-  from './widgets.js';
+import {badge, banner, button, card, chips, facts, flags, header, loaded, meter, mqttClientLink,
+  muted, tile, topicLink} from './widgets.js';
 
 const REDRIVE_BATCH = 10000;
 
@@ -152,7 +152,8 @@ export function queuePage(scope, vhost, name) {
     const down = queue?.state === 'down';
     const isInternal = name.startsWith('amq.mqtt.'); // No exchange routes to it by name.
     const mayTake = !queue?.stream && may('read', name);
-    const mayRedrive = mayTake && may('write');
+    const mayRedrive = mayTake && !isInternal && may('write');
+    const mqttClient = name.match(/^mqtt-subscription-(.+)qos1$/s)?.[1];
     return [
       h('a.back', {href: '#/queues'}, 'Queues'),
       header(name,
@@ -162,11 +163,14 @@ export function queuePage(scope, vhost, name) {
           flags(queue),
         ],
         queue && [
+          mqttClient && mqttClientLink(vhost, mqttClient, 'Show the MQTT client'),
+          name === 'amq.mqtt.retained' && session.admin &&
+            topicLink(vhost, '#', 'Show the retained messages by topic'),
           !down && [
             !isInternal && (may('write', name) || may('write', 'amq.default')) &&
               button('Publish', () => publish(vhost, '', name), 'primary'),
             mayRedrive && button('Redrive', () => redrive(url, queue)),
-            may('configure', name) &&
+            (!isInternal || queue.paused) && may('configure', name) &&
               button(queue.paused ? 'Resume' : 'Pause', () => pause(url, queue)),
             mayTake && button('Purge', () => purge(url, queue), 'danger'),
           ],

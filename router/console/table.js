@@ -34,12 +34,12 @@ export const vhostColumn = (cell = (row) => row.vhost, sort) =>
 /**
  * Polls a list of the API one page at a time, and returns its view. The options are:
  *
- *   url         the list's path
+ *   url         the list's path, or a function of the virtual host if one must be chosen
  *   parameters  additional query parameters
  *   seconds     a function of the last answer and the sort key that returns the polling interval
  *   noun        what the list holds, in the plural
  *   hint        shown when the list is empty
- *   columns     a function that returns the columns
+ *   columns     a function of the rows that returns the columns
  *   key         see table()
  *   main        whether this is the page's main list, whose state is kept in the address
  *   search      whether to offer a search; only a main list has it with a single page
@@ -50,10 +50,13 @@ export function list(scope, options) {
   const pageSize = main ? 50 : 10;
   const state = Object.fromEntries(new URLSearchParams(main ? location.hash.split('?')[1] : ''));
   const page = () => Math.max(1, parseInt(state.page) || 1);
+  const needsVhost = typeof url === 'function';
+  if (needsVhost) state.vhost ||= session.vhosts[0];
   let typing;
   scope.onClose(() => clearTimeout(typing));
 
-  const address = () => `${url}${state.vhost ? path`/${state.vhost}` : ''}?` + query({
+  const base = needsVhost ? url : (vhost) => url + (vhost ? path`/${vhost}` : '');
+  const address = () => `${base(state.vhost)}?` + query({
     page: page(),
     page_size: pageSize,
     name: state.name,
@@ -109,7 +112,7 @@ export function list(scope, options) {
       'aria-label': 'Virtual host',
       value: state.vhost ?? '',
       onchange: (event) => change({vhost: event.target.value}),
-    }, h('option', {value: ''}, 'All virtual hosts'),
+    }, !needsVhost && h('option', {value: ''}, 'All virtual hosts'),
     [...new Set([...session.vhosts, state.vhost])].map((name) =>
       name && h('option', {key: name, value: name}, name))));
 
@@ -130,7 +133,7 @@ export function list(scope, options) {
   function body(data) {
     if (data.items.length) {
       return [
-        table(options.columns(), data.items, options.key, heading),
+        table(options.columns(data.items), data.items, options.key, heading),
         (main || data.page_count > 1) && pager(data),
       ];
     }

@@ -7,21 +7,25 @@ import {h} from './dom.js';
 import {clock, count, duration, plural, sentence} from './format.js';
 import {hasRole} from './session.js';
 import {table, text} from './table.js';
-import {badge, banner, button, card, empty, exchangeLink, failure, header, muted, queueLink}
-  from './widgets.js';
+import {badge, banner, button, card, empty, exchangeLink, failure, header, mqttClientLink, muted,
+  queueLink} from './widgets.js';
 
 const COLLECT_MS = 500;
 const MAX_ROWS = 500;
+const TOPIC_MINUTES = 5;
 const TONES = {publish: 'info', ack: 'good', requeue: 'warn', dead_letter: 'bad', discard: 'bad'};
 
-const columns = (vhost) => [
+const columns = ({vhost, events}) => [
   text('Time', ({time}) => h('time', `${clock(time)}.${String(time % 1000).padStart(3, '0')}`)),
   text('Event', ({kind}) => badge(kind.replace('_', ' '), TONES[kind])),
-  text('Message id', (event) => event.message_id),
-  text('Routing key', (event) => event.routing_key),
+  events.some((event) => event.message_id) && text('Message id', (event) => event.message_id),
+  text(events.some((event) => event.topic) ? 'Topic or routing key' : 'Routing key',
+    (event) => event.topic || event.routing_key),
   text('Where', (event) => [
-    event.queue ? queueLink(vhost, event.queue) : exchangeLink(vhost, event.exchange),
-    h('div', h('small.muted', `${event.queue ? 'queue' : 'exchange'}, on ${event.member}`)),
+    !event.queue ? exchangeLink(vhost, event.exchange)
+    : event.client_id ? mqttClientLink(vhost, event.client_id) : queueLink(vhost, event.queue),
+    h('div', h('small.muted', !event.queue ? 'exchange' : event.client_id ? 'MQTT client' : 'queue',
+      `, on ${event.member}`)),
   ]),
   text('Client', (event) => event.connection && connectionLink(event.connection, event.client)),
   text('Detail', (event) => event.detail),
@@ -76,10 +80,27 @@ const results = (trace) => [
                                  : plural(trace.total, 'event')),
     trace.running ? badge(`tracing, ${duration(trace.endsAt - Date.now())} left`, 'info')
                   : badge('ended'),
-  ], trace.total ? table(columns(trace.vhost), trace.events, (event) => event.number)
+  ], trace.total ? table(columns(trace), trace.events, (event) => event.number)
                  : empty('No matching message', 'A trace sees only what happens while it runs, ' +
                    'in the queues and exchanges that you may read.')),
 ];
+
+/** Offers a trace of the messages that match an MQTT topic or filter. */
+export function topicTraceCard(scope, vhost, topic) {
+  let trace;
+  scope.onClose(() => trace?.stop());
+
+  function start() {
+    trace = new Trace(vhost, {topic}, Date.now() + 60000 * TOPIC_MINUTES, scope.redraw);
+    scope.redraw();
+  }
+
+  return () => [
+    card('What passes through?', trace?.running ? button('Stop', () => trace.stop())
+      : button(`Trace for ${plural(TOPIC_MINUTES, 'minute')}`, start)),
+    trace && results(trace),
+  ];
+}
 
 export function tracePage(scope) {
   if (!hasRole('monitoring')) {
@@ -89,6 +110,7 @@ export function tracePage(scope) {
     vhostField(),
     input('message_id', 'Message id'),
     input('routing_key', 'Routing key'),
+    input('topic', 'MQTT topic'),
     input('header', 'Header'),
     input('header_value', 'Header value'),
     select('minutes', 'For', [[1, '1 minute'], [5, '5 minutes'], [30, '30 minutes']]),

@@ -82,6 +82,13 @@ export const nodeLink = (name, text = name) => h('a', {href: path`#/cluster/${na
 export const exchangeLink = (vhost, name) =>
   h('a.name', {href: path`#/exchanges/${vhost}/${exchangeName(name)}`}, name || '(default)');
 
+export const mqttClientLink = (vhost, id, text = id) =>
+  h('a.name', {href: path`#/mqtt-clients/${vhost}/${id}`}, text);
+
+/** Links an MQTT topic or filter. A shared subscription leads to the filter after its group. */
+export const topicLink = (vhost, topic, text = topic) => h('a.name',
+  {href: path`#/mqtt-topics?vhost=${vhost}&topic=${topic.replace(/^\$share\/[^/]+\//, '')}`}, text);
+
 /** Shows the flags of a queue or exchange that differ from the usual. */
 export const flags = (object) => [
   object.durable === false && badge('transient'),

@@ -15,7 +15,8 @@ ROUTES = [(method.upper(), path) for path, item in yaml.safe_load(TEXT)["paths"]
           for method in item if method != "parameters"]
 WORDS = sorted(set(re.findall(r"[a-z][a-z_-]+(?=: {type:)|(?<=name: )[a-z_]+", TEXT)))
 NAMES = ["", "x", "/", "n1", "amq.default", "amq.topic", "(", "(?=a)*", "{username}", "\0", "\u00e9" * 200, "a" * 300, "-1",
-         "0", "1", "18446744073709551616", "true", "days", "max-queues", "max-length", "x-message-ttl", "x-queue-type"]
+         "0", "1", "18446744073709551616", "true", "days", "max-queues", "max-length", "x-message-ttl", "x-queue-type",
+         "#", "+/x", "x/#/x", "$share/x/#"]
 SCALARS = [None, True, False, 0, 1, -1, 2**31, 2**63 - 1, 2**64, -2**63, 0.5, 1e300, *NAMES]
 # Every handler that reads a body accepts this one, so that a mutation of it gets past the first checks.
 OBJECT = {"name": "x", "vhost": "x", "user": "x", "exchange": "x", "type": "topic", "pattern": "x", "value": 9, "tags": "",
@@ -39,8 +40,12 @@ def mutated(value, rng):
 def random_request(rng):
     method, path = rng.choice(ROUTES)
     body = {name: [OBJECT] for name in rng.sample(SECTIONS, 2)} if "definitions" in path else OBJECT
+    if path.startswith("/mqtt/"):
+        body = {"topic": rng.choice(NAMES)}
     path = re.sub(r"{\w+}", lambda _: "x" if rng.random() < 0.75 else rng.choice([quote(rng.choice(NAMES), ""), "%ff"]), path)
     query = "&".join(f"{rng.choice(WORDS)}={quote(rng.choice(NAMES), '')}" for _ in range(rng.randrange(4)))
+    if path.endswith("/retained"):
+        query += f"&{'filter' if method == 'GET' else 'topic'}={quote(rng.choice(NAMES), '')}"
     text = json.dumps(mutated(body, rng))
     return method, f"/api{path}?{query}", None if method == "GET" else text[:rng.choice([None] * 19 + [len(text) // 2])]
 

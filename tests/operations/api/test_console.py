@@ -17,6 +17,7 @@ from ports import reserve_port
 HOSTILE = "<img src=x onerror=window.hacked=1>\"'/%2F?#&</td><script>window.hacked=1</script>é"
 PAGES = {"Overview": "n2", "Cluster": "catalog leader", "Queues": "No queues",
          "Exchanges": "amq.topic", "Connections": "No connections", "Consumers": "No consumers",
+         "MQTT clients": "No clients", "MQTT topics": "Topic or filter",
          "Events": "started", "Trace": "Message id", "Definitions": "Export",
          "Users": "No users", "Virtual hosts": "/", "Policies": "No policies"}
 

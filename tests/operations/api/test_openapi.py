@@ -8,7 +8,9 @@ import pytest
 import yaml
 
 from cluster import eventually
+from mqtt_client import Client, Will
 from openapi import API, COMPONENTS, DESCRIPTION
+from stomp_client import Client as StompClient
 
 
 def validate(method, path, answer):
@@ -38,7 +40,7 @@ def test_the_router_serves_the_description(make_cluster):
 
 @pytest.mark.parametrize("replicas", [None, 2])
 def test_responses_match_their_schemas(make_cluster, replicas):
-    cluster = make_cluster(replicas=replicas)
+    cluster = make_cluster(replicas=replicas, mqtt=True)
     cluster.api("POST", "definitions", {
         "vhosts": [{"name": "x", "limits": {"max-queues": 9}}],
         "users": [{"name": "x", "password": "x", "tags": "administrator"}],
@@ -55,6 +57,7 @@ def test_responses_match_their_schemas(make_cluster, replicas):
     cluster.api("POST", "exchanges/x/x/publish", {"routing_key": "x", "payload": "x"})
     cluster.spawn("consume", "consumed", "--vhost", "x")
     connection = eventually(lambda: cluster.get("consumers"))[0]["channel_details"]["connection_name"]
+    device = Client(cluster.address(listener="mqtt"), "x", user="x:x", password="x")
     special = {"/nodes/{name}": "n1", "/nodes/{name}/memory": "n1", "/connections/{name}": connection,
                "/nodes/{node}/history": "n1", "/connections/{name}/consumers": connection,
                "/connections/{name}/destinations": connection,
@@ -66,6 +69,37 @@ def test_responses_match_their_schemas(make_cluster, replicas):
             url = re.sub(r"{\w+}", special.get(path, "x"), path.replace("{within}/{unit}", "1/days"))
             validate("get", path, cluster.get(url[1:]))
     assert validate("get", "/overview", cluster.get("overview?members=true&shards=true"))["shards"]
+    device.disconnect()
+
+
+def test_mqtt_responses_match_their_schemas(make_cluster):
+    cluster = make_cluster(nodes=1, mqtt=True, stomp=True)
+
+    def call(method, path, body=None, client=None):
+        url = path.format(vhost="%2F", client=client, exchange="amq.topic")
+        return validate(method, path, cluster.api(method.upper(), url[1:], body).json)
+
+    def subscriber(client_id, **options):
+        client = Client(cluster.address(listener="mqtt"), client_id, user="guest", password="guest", **options)
+        assert client.subscribe("a/#", qos=1) == [1]
+        return client
+
+    subscriber("offline", session_expiry=60).disconnect()
+    with subscriber("online", will=Will("gone")) as online, StompClient(cluster.address(listener="stomp")) as stomp:
+        stomp.subscribe("/topic/a.b")
+        assert "/topic/a.b" in [consumer.get("destination") for consumer in call("get", "/consumers")]
+        terms = {"topic": "a/+"}
+        terms["id"] = call("post", "/trace/{vhost}", terms)["id"]
+        online.publish("a/b", b"x", qos=1, retain=True)
+        eventually(lambda: any(event.get("topic") and event.get("client_id")
+                               for event in call("post", "/trace/{vhost}", terms)["events"]))
+        assert len(call("get", "/mqtt/{vhost}/clients")) == 2
+        assert call("get", "/mqtt/{vhost}/clients/{client}", client="online")["will"]
+        assert call("get", "/mqtt/{vhost}/clients/{client}", client="offline")["subscriptions"]
+        assert call("get", "/mqtt/{vhost}/retained")["items"]
+        steps = call("post", "/mqtt/{vhost}/route", {"topic": "a/b"})["steps"]
+        assert any(step.get("filter") and step.get("client_id") for step in steps)
+        assert call("post", "/exchanges/{vhost}/{exchange}/route", {"routing_key": "a/b"})["may_be_topic"]
 
 
 def test_troubleshooting_responses_match_their_schemas(make_cluster):
