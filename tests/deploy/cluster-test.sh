@@ -110,6 +110,7 @@ part_new() {
   expect_output '^3 replicas' on mq3 'sudo segue status'
   expect_output '^active' on mq1 'systemctl is-active etcd'
   expect_output '^root:segue 640' on mq1 'stat -c "%U:%G %a" /etc/segue/machine.pem'
+  expect_output '^root 600' on mq1 'stat -c "%U %a" /etc/segue/admin-password'
   expect_refusal 'No such file' on mq1 'sudo ls /etc/segue/cluster-ca.key'
   expect_refusal 'sudo' on mq1 'segue status --timeout 1s'
 

@@ -6,12 +6,14 @@ tests/deploy/cluster-test.sh runs them on machines with systemd.
 import json
 import os
 import re
+import shlex
 import subprocess
 from pathlib import Path
 
 import pytest
+import yaml
 
-from cluster import BIN, SOURCE, TIMEOUT, eventually, make_certificate
+from cluster import BIN, SOURCE, TIMEOUT, SingleProcess, eventually, fetch, make_certificate
 
 HOSTS = ["mq1", "10.0.0.2", "fd00::3"]
 
@@ -40,6 +42,12 @@ class Directory:
 
     def contents(self):
         return {file.name: file.read_bytes() for file in self.path.iterdir()}
+
+    def listeners(self, protocol):
+        """Returns each router's listeners of a protocol, by their names without "_listen"."""
+        routers = yaml.safe_load((self.path / "cluster.yaml").read_text())["routers"]
+        return [{key.removesuffix("_listen"): address for key, address in router.items() if protocol in key and address}
+                for router in routers]
 
     def unpack(self, host):
         """Writes a bundle's files to a new directory, and checks them with the servers."""
@@ -145,6 +153,76 @@ def test_a_converted_broker_keeps_its_optional_listeners_and_gains_those_with_tl
     assert config.count('"0.0.0.0:15674"') == config.count('"0.0.0.0:15673"') == 3 and ":61614" not in config
 
 
+PORTS = {"mqtt": {"mqtt": 1883, "mqtts": 8883, "web_mqtt": 15675, "web_mqtts": 15676},
+         "stomp": {"stomp": 61613, "stomps": 61614, "web_stomp": 15674, "web_stomps": 15673}}
+
+
+def on_all_interfaces(protocol):
+    return {name: f"0.0.0.0:{port}" for name, port in PORTS[protocol].items()}
+
+
+@pytest.mark.parametrize("protocol, other, host, machines", [
+    ("mqtt", "stomp", "127.0.0.1", 4), ("stomp", "mqtt", "127.0.0.1", 4), ("mqtt", "stomp", "0.0.0.0", 4),
+    ("stomp", "mqtt", "10.0.0.1", 1)])
+def test_a_conversion_does_not_expose_an_anonymous_user(directory, tmp_path, protocol, other, host, machines):
+    config = yaml.safe_load((SOURCE / "deploy/debian/cluster.yaml").read_text())
+    kept = {name: f"{host}:{PORTS[protocol][name]}" for name in (protocol, f"web_{protocol}")}
+    moved = {name: f"127.0.0.1:{PORTS[other][name]}" for name in (other, f"web_{other}")}
+    config["routers"][0] |= {f"{name}_listen": address for name, address in (kept | moved).items()}
+    config |= {protocol: {"anonymous_user": "bridge"}, "security": {"require_login": True}}
+    (tmp_path / "old.yaml").write_text(yaml.safe_dump(config))
+    output = directory.init("a", "b", "c", "--from", "old.yaml")
+    directory.init("d")
+    assert directory.listeners(protocol) == [kept] * machines + [{}] * (4 - machines)
+    assert directory.listeners(other) == [on_all_interfaces(other)] * 4
+    assert "anonymous_user" in output and ("warning" in output.lower()) == (host != "127.0.0.1")
+    directory.unpack("d")
+
+
+@pytest.mark.parametrize("first, second", [("mqtt", "stomp"), ("stomp", "mqtt")])
+def test_one_flag_enables_a_protocol_in_a_new_or_an_existing_cluster(directory, first, second):
+    assert "warning" not in directory.init("a", "b", "c", f"--{first}").lower()
+    assert (directory.listeners(first), directory.listeners(second)) == ([on_all_interfaces(first)] * 3, [{}] * 3)
+    directory.init("d", f"--{second}")
+    for protocol in PORTS:
+        assert directory.listeners(protocol) == [on_all_interfaces(protocol)] * 4
+    assert directory.init("--mqtt", "--stomp").count("(unchanged)") == 4
+    assert ":1883" in (directory.unpack("a") / "cluster.yaml").read_text()
+
+    config = directory.path / "cluster.yaml"
+    config.write_text(config.read_text() + f"{first}: {{anonymous_user: visitor}}\n")
+    assert re.search(r"(?i)warning.*anonymous_user", directory.init())
+
+
+@pytest.mark.parametrize("protocol", PORTS)
+def test_the_flag_does_not_expose_an_anonymous_user(directory, tmp_path, protocol):
+    anonymous = f"{protocol}: {{anonymous_user: visitor}}\n"
+    (tmp_path / "old.yaml").write_text((SOURCE / "deploy/debian/cluster.yaml").read_text() + anonymous)
+    assert "anonymous_user" in directory.init("a", "b", "c", "--from", "old.yaml", f"--{protocol}", status=64)
+    assert not directory.path.exists()
+    directory.init("a", "b", "c", "--from", "old.yaml")
+    before = directory.contents()
+    assert "anonymous_user" in directory.init(f"--{protocol}", status=64)
+    assert directory.contents() == before
+
+
+def test_the_services_get_only_the_hash_of_the_administrators_password(directory, make_cluster):
+    directory.init("a", "b", "c", "--user", "boss", "--password-file", "-", input="top secret\n")
+    # An earlier version wrote no hash.
+    (directory.path / "admin-password.hash").unlink()
+    directory.init()
+    files = directory.bundle("b")["files"]
+    assert {name for name, content in files.items() if "top secret" in content} <= {"admin-password", "cli.json"}
+    environment = dict(line.split("=", 1) for line in shlex.split(files["environment"]))
+    assert environment == {"SEGUE_ADMIN_USER": "boss",
+                           "SEGUE_ADMIN_PASSWORD_HASH": (directory.path / "admin-password.hash").read_text().strip()}
+    broker = make_cluster(start=False, kind=SingleProcess, settings={"security": {"require_login": True}})
+    broker.environment = environment
+    broker.start_all()
+    eventually(lambda: fetch(broker.address(), "GET", "/api/users", login=("boss", "top secret")).status == 200)
+    broker.api("GET", "users", status=401, login=("boss", environment["SEGUE_ADMIN_PASSWORD_HASH"]))
+
+
 def test_uses_an_existing_etcd_as_documented(directory, tmp_path):
     page = (SOURCE / "docs/how-to/set-up-a-cluster.md").read_text()
     (tmp_path / "etcd.yaml").write_text(re.search(r"```yaml\n(.*?)```", page, re.S)[1])
@@ -217,12 +295,15 @@ def test_install_asks_before_it_replaces_data_or_edits(machine, directory, tmp_p
     assert machine("cd /var/lib/segue; cat replaced-*/n1/wal; ls | grep -v replaced", status=1) == "data\n"
     assert machine("cd /etc/segue; stat -c '%u:%g %a' cluster.key machine.pem cli.json cluster-ca.crt").split() == [
         "0:991", "640", "0:991", "640", "0:991", "600", "0:991", "644"]
+    assert machine("stat -c '%u %a' /etc/segue/admin-password") == "0 600\n"
     assert "enable segue-node@n1" in (tmp_path / "systemctl.log").read_text()
 
     (tmp_path / "systemctl.log").unlink()
     machine("cp segue-cluster/10.9.0.1.bundle old.bundle")
+    machine("chmod 640 /etc/segue/admin-password")  # as an earlier version left it
     directory.init("--renew")
     assert "Updated /etc/segue/machine.pem" in machine(install)
+    assert machine("stat -c %a /etc/segue/admin-password") == "600\n"
     assert "older than the installed one" in machine("segue cluster install old.bundle", status=1)
     assert "stop" not in (tmp_path / "systemctl.log").read_text()
     machine("echo '# edited' >>/etc/segue/cluster.yaml")

@@ -13,6 +13,8 @@ from pathlib import Path
 import pytest
 from pika import spec
 
+import mqtt_client
+import stomp_client
 from amqp_client import Closed, Connection, properties
 from cluster import BIN, SOURCE, TIMEOUT, Cluster, SingleProcess, eventually, fetch
 from monitoring import Scrape, request, wait_for
@@ -99,6 +101,28 @@ def test_runs_without_a_configuration_and_then_with_the_documented_one(tmp_path)
         serve(["--data-dir", tmp_path / "segue-server-data"], expect(b"one"))
         serve(["--config", "cluster.yaml"], expect(b"two"))
 
+    in_own_network(scenario)
+
+
+@pytest.mark.parametrize("flags, ports", [(["--mqtt"], {1883, 15675}), (["--stomp"], {61613, 15674}),
+                                          (["--mqtt", "--stomp"], {1883, 15675, 61613, 15674})])
+def test_one_flag_enables_a_protocol_on_loopback(make_server, tmp_path, flags, ports):
+    def scenario():
+        with open(tmp_path / "log", "w") as log, \
+                subprocess.Popen([BIN / "segue-server", *flags], cwd=tmp_path, stderr=log) as server:
+            try:
+                eventually(lambda: "event=node_up" in (tmp_path / "log").read_text() or server.poll() is not None)
+                listening = subprocess.check_output(["ss", "-Hltn"], text=True)
+                assert set(map(int, re.findall(r"127.0.0.1\]?:(\d+)", listening))) == ports | {5672, 5680, 15672, 15692}
+                assert len(listening.splitlines()) == len(ports) + 4
+                for port, client in (1883, mqtt_client.Client), (61613, stomp_client.Client):
+                    if port in ports:
+                        client(f"127.0.0.1:{port}").disconnect()
+            finally:
+                server.terminate()
+
+    result = run(*flags, "--check", "--config", make_server(start=False).config_file)
+    assert result.returncode == 64 and "--config" in result.stderr
     in_own_network(scenario)
 
 

@@ -4,6 +4,7 @@ import itertools
 import re
 import ssl
 from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import quote
 
 import pytest
 from pika import spec
@@ -12,10 +13,11 @@ import amqp_client
 from cluster import SingleProcess, eventually, make_certificate, running_cluster
 from identity_provider import EVERYTHING, Provider
 from monitoring import Scrape
-from mqtt_client import CONNACK, PUBREC, V3, V5, Client, Will, connect_packet, publish_packet
+from mqtt_client import CONNACK, PUBREC, V3, V5, V31, Client, Closed, Will, connect_packet, publish_packet
 from tenant_checks import add_administrator
 
 BAD_LOGIN, NOT_AUTHORIZED, TAKEN_OVER, QUOTA_EXCEEDED, ADMINISTRATIVE_ACTION = 0x86, 0x87, 0x8E, 0x97, 0x98
+NO_SUBSCRIPTION = 0x11
 RETAINED, RECORDS = "amq.mqtt.retained", "amq.mqtt.sessions"
 KEPT = {"clean_start": False, "session_expiry": 600}
 REMOTE = b"PROXY TCP4 192.0.2.1 10.0.0.1 40000 1883\r\n"
@@ -119,7 +121,8 @@ def connack(broker, version=V5, listener="mqtt", **arguments):
 
 # Logins
 
-@pytest.mark.parametrize("version, bad_login, not_authorized", [(V3, 4, 5), (V5, BAD_LOGIN, NOT_AUTHORIZED)])
+@pytest.mark.parametrize("version, bad_login, not_authorized",
+                         [(V31, 4, 5), (V3, 4, 5), (V5, BAD_LOGIN, NOT_AUTHORIZED)])
 def test_passwords_and_virtual_hosts(broker, vhost, version, bad_login, not_authorized):
     assert connack(broker, version, user="admin", password="admin") == 0
     assert connack(broker, version, user=f"{vhost.name}:ann", password="ann") == 0
@@ -128,9 +131,9 @@ def test_passwords_and_virtual_hosts(broker, vhost, version, bad_login, not_auth
     assert connack(broker, version, user=f"{vhost.name}:ann") == bad_login
     assert connack(broker, version, user=f"{vhost.name}:", password="") == bad_login
     assert connack(broker, version) == bad_login
-    # The answer does not reveal whether a virtual host exists.
     assert connack(broker, version, user="ann", password="ann") == not_authorized
-    assert connack(broker, version, user="missing:ann", password="ann") == not_authorized
+    # A prefix that names no virtual host is part of the user name.
+    assert connack(broker, version, user="missing:ann", password="ann") == bad_login
     assert connack(broker, version, user=":ann", password="ann") in (bad_login, not_authorized)
 
 
@@ -155,8 +158,19 @@ def test_a_token_has_its_own_rights_until_it_expires(vhost, provider):
     vhost.connect("ignored", "d1", password=provider.token(scopes, sub="d2"), reason=NOT_AUTHORIZED, **KEPT)
     vhost.connect("ignored", password=provider.token(scopes, seconds=-600), reason=BAD_LOGIN)
     device.ping()
-    brief = vhost.connect("ignored", "d3", password=provider.token(scopes, sub="d3", seconds=2))
-    brief.expect_closed(ADMINISTRATIVE_ACTION)
+
+
+def test_a_will_has_the_rights_of_its_token_after_that_has_expired(broker, vhost, provider):
+    watcher = vhost.connect("ann")
+    watcher.subscribe("#", qos=1)
+    scope = f"segue.write:{vhost.name}/amq.topic/devices.{{sub}}.*"
+    devices = [vhost.connect("ignored", name, password=provider.token(scope, sub=name, seconds=2),
+                             will=Will("devices/honest/state", name, 1)) for name in ("forger", "honest")]
+    for device in devices:
+        device.expect_closed(ADMINISTRATIVE_ACTION)
+    assert watcher.message().payload == b"honest"
+    broker.wait_for_log("r1", r"audit_refused user=forger address=127\.0\.0\.1")
+    assert watcher.drain() == []
 
 
 def test_a_client_certificate_names_the_user(broker, device_certificate):
@@ -390,16 +404,13 @@ def test_joining_an_existing_shared_subscription_needs_the_topic_permission(vhos
     assert vhost.connect("bob", **KEPT).subscribe("$share/g/closed/#", "$share/g/open/#", qos=1) == [NOT_AUTHORIZED, 1]
 
 
-@pytest.mark.parametrize("topic_filter", ["closed/#", "$share/g/closed/#"])
-def test_resuming_needs_the_permission_for_every_filter(vhost, topic_filter):
-    owner = vhost.connect("ann", "device", **KEPT)
-    assert owner.subscribe("open/#", topic_filter, qos=1) == [1, 1]
+def test_a_forbidden_filter_closes_a_connection_of_mqtt_3_1(vhost):
     vhost.grant_topics("bob", read=r"^open\.")
-    vhost.connect("bob", "device", reason=NOT_AUTHORIZED, **KEPT)
-    owner.disconnect()
-    vhost.grant_topics("ann", read=r"^open\.")
-    vhost.connect("ann", "device", reason=NOT_AUTHORIZED, **KEPT)
-    assert not vhost.connect("ann", "device").connack.session_present
+    client = vhost.connect("bob", version=V31)
+    assert client.subscribe("open/#", qos=1) == [1]
+    # Its SUBACK has no code for a failure.
+    with pytest.raises(Closed):
+        client.subscribe("open/more", "closed/#")
 
 
 def test_repeating_a_subscription_needs_the_permission_again(vhost):
@@ -440,6 +451,7 @@ def test_a_will_has_the_rights_of_the_time_when_it_is_sent(broker, vhost):
     last.abort()
     assert topics(watcher.messages(2)) == ["will/bob", "will/last"]
     assert watcher.drain() == [] and vhost.retained() == ["will/bob"]
+    broker.wait_for_log("r1", rf"audit_refused user={restricted} address=127\.0\.0\.1")
 
 
 def test_revoking_rights_affects_connected_clients(broker, vhost):
@@ -465,6 +477,191 @@ def test_virtual_hosts_share_no_sessions_or_messages(broker, vhost):
         broker.api("DELETE", f"vhosts/{other.name}")
         assert there.wait_closed() >= 0x80
     here.ping()
+
+
+# Withdrawn rights
+
+OPEN, MARKER = r"^open\.", "open/marker/1"
+
+
+def discarded(broker):
+    series = Scrape(broker, "r1").select("segue_router_mqtt_discarded_messages_total", reason="not_authorized")
+    return sum(value for _, value in series)
+
+
+def expect_suspension_in_log(vhost, topic_filter, cause):
+    """Calls `cause` until the line appears, because the log's rate limit may drop it."""
+    line = (rf'mqtt_subscription_suspended vhost={vhost.name} client=device filter="?{re.escape(topic_filter)}"? '
+            r'reason=\S')
+    eventually(lambda: cause() and re.search(line, vhost.broker.log()))
+
+
+def send(vhost, *names):
+    with vhost.connect("ann") as client:
+        assert [publish(client, topic, qos=2) for topic in names] == [0] * len(names)
+
+
+@pytest.mark.parametrize("version, qos, session", [(V3, 0, {}), (V3, 1, KEPT), (V5, 1, {}), (V5, 2, KEPT)])
+def test_a_withdrawn_topic_stops_at_once_and_returns_with_its_right(broker, vhost, version, qos, session):
+    device, before = vhost.connect("bob", "device", version, **session), discarded(broker)
+    assert device.subscribe("open/+", "closed/+", qos=qos) == [qos, qos]
+    vhost.grant_topics("bob", read=OPEN)
+    send(vhost, "closed/1", "open/1", "closed/2")
+    assert topics(device.drain(topic=MARKER)) == ["open/1"]
+    eventually(lambda: discarded(broker) == before + 2)
+    broker.api("DELETE", f"topic-permissions/{vhost.name}/bob")
+    send(vhost, "closed/3")
+    assert topics(device.drain()) == ["closed/3"]
+
+
+def test_the_read_right_on_the_exchange_covers_every_filter(broker, vhost):
+    device, before = vhost.connect("bob", "device", **KEPT), discarded(broker)
+    assert device.subscribe("a", "b", qos=1) == [1, 1]
+    vhost.grant("bob", read="^mqtt-")
+    send(vhost, "a")
+    eventually(lambda: discarded(broker) == before + 1)
+    device.disconnect()
+    assert device.pending == []
+    device = vhost.connect("bob", "device", **KEPT)
+    assert device.connack.session_present and device.unsubscribe("a") == [0]
+    vhost.grant("bob")
+    send(vhost, "a", "b")
+    assert topics(device.drain()) == ["b"]
+
+
+@pytest.mark.parametrize("user", ["bob", "ann"], ids=["same user", "other user"])
+def test_a_session_resumes_without_the_backlog_of_a_withdrawn_topic(broker, vhost, user):
+    device, before = vhost.connect(user, "device", **KEPT), discarded(broker)
+    assert device.subscribe("open/+", "closed/+", qos=1) == [1, 1]
+    send(vhost, "closed/unacknowledged")
+    device.message(ack=False)
+    device.disconnect()
+    send(vhost, "closed/1", "open/1")
+    vhost.grant_topics("bob", read=OPEN)
+    for expected in ["open/1"], []:
+        device = vhost.connect("bob", "device", **KEPT)
+        assert device.connack.session_present and topics(device.drain(topic=MARKER)) == expected
+        device.disconnect()
+    eventually(lambda: discarded(broker) == before + 2)
+    # Only a delivery discards a message, so this one outlasts the restriction.
+    send(vhost, "closed/2")
+    vhost.grant_topics("bob")
+    assert topics(vhost.connect("bob", "device", **KEPT).drain()) == ["closed/2"]
+
+
+@pytest.mark.parametrize("removal", ["unsubscribe", "unbind"])
+def test_removing_a_suspended_filter_does_not_release_its_backlog(broker, vhost, removal):
+    device = vhost.connect("bob", "device", receive_maximum=1, **KEPT)
+    assert device.subscribe("open/+", "closed/+", qos=1) == [1, 1]
+    vhost.grant_topics("bob", read=OPEN)
+    # The forbidden message waits behind the unacknowledged ones.
+    send(vhost, "open/1", "open/2", "closed/1")
+    if removal == "unsubscribe":
+        assert device.unsubscribe("closed/+") == [0]
+    else:
+        path = f"bindings/{vhost.name}/e/amq.topic/q/mqtt-subscription-deviceqos1"
+        [key] = [one["properties_key"] for one in broker.get(path) if one["routing_key"] == "closed.*"]
+        broker.api("DELETE", f"{path}/{quote(key, safe='')}")
+    device.disconnect()
+    assert topics(vhost.connect("bob", "device", **KEPT).drain(topic=MARKER)) == ["open/1", "open/2"]
+
+
+def test_a_suspended_filter_adds_nothing_to_an_overlapping_one(vhost):
+    device = vhost.connect("bob", "device")
+    assert device.subscribe("+/news", qos=2, subscription_id=1) == [2]
+    assert device.subscribe("open/+", qos=1, subscription_id=2) == [1]
+    for read, expected in [(OPEN, [("open/news", 1, [2])]),
+                           (".*", [("closed/news", 2, [1]), ("open/news", 2, [1, 2])])]:
+        vhost.grant_topics("bob", read=read)
+        send(vhost, "closed/news", "open/news")
+        assert [(one.topic, one.qos, sorted(one.properties["subscription_ids"]))
+                for one in device.drain(topic=MARKER)] == expected
+
+
+@pytest.mark.parametrize("resumes", [False, True], ids=["connected", "offline"])
+def test_a_forbidden_shared_subscription_leaves_its_messages_to_the_other_members(broker, vhost, resumes):
+    device, other, before = vhost.connect("bob", "device", **KEPT), vhost.connect("ann", **KEPT), discarded(broker)
+    assert device.subscribe("$share/g/closed/+", qos=1) == other.subscribe("$share/g/closed/+", qos=1) == [1]
+    if resumes:
+        device.disconnect()
+    vhost.grant_topics("bob", read=OPEN)
+    if resumes:
+        device = vhost.connect("bob", "device", **KEPT)
+    send(vhost, *(names := [f"closed/{number}" for number in range(6)]))
+    assert device.drain(topic=MARKER) == [] and topics(other.messages(6)) == names
+    other.disconnect()
+    send(vhost, "closed/waiting")
+    assert device.drain(topic=MARKER) == []
+    vhost.grant_topics("bob")
+    assert device.message().topic == "closed/waiting" and discarded(broker) == before
+
+
+@pytest.mark.parametrize("topic_filter", ["closed/+", "$share/g/closed/+"])
+def test_a_suspended_filter_is_logged_and_can_be_removed_but_not_repeated(broker, vhost, topic_filter):
+    device = vhost.connect("bob", "device", **KEPT)
+    assert device.subscribe(topic_filter, qos=1) == [1]
+
+    def withdraw():
+        for read in (".*", OPEN):
+            vhost.grant_topics("bob", read=read)
+            device.ping()
+        return True
+
+    expect_suspension_in_log(vhost, topic_filter, withdraw)
+    assert device.subscribe(topic_filter, qos=1) == [NOT_AUTHORIZED]
+    assert device.unsubscribe(topic_filter) == [0]
+    assert [one["source"] for one in broker.get(f"queues/{vhost.name}/mqtt-subscription-deviceqos1/bindings")
+            if one["source"]] == []
+    vhost.grant_topics("bob")
+    send(vhost, "closed/1")
+    assert device.drain() == [] and device.unsubscribe(topic_filter) == [NO_SUBSCRIPTION]
+
+
+def test_a_shared_subscription_without_room_for_its_queue_locks_nobody_out(broker, vhost):
+    device = vhost.connect("bob", "device", **KEPT)
+    assert device.subscribe("$share/g/jobs", "own", qos=1) == [1, 1]
+    device.disconnect()
+    broker.api("DELETE", f"queues/{vhost.name}/mqtt-share-g%2Fjobs")
+    vhost.limit(max_queues=1)
+    expect_suspension_in_log(vhost, "$share/g/jobs", lambda: vhost.connect("bob", "device", **KEPT).drain() == [])
+    device = vhost.connect("bob", "device", **KEPT)
+    send(vhost, "own")
+    assert device.message().topic == "own"
+    device.disconnect()
+    vhost.limit(max_queues=2)
+    device = vhost.connect("bob", "device", **KEPT)
+    eventually(lambda: any(one["routing_key"] == "jobs" and one["destination"] == "mqtt-share-g/jobs"
+                           for one in broker.get(f"bindings/{vhost.name}")))
+    send(vhost, "jobs")
+    assert device.message().topic == "jobs"
+
+
+def test_a_shared_subscription_is_joined_once_there_is_room_for_its_queue(broker, vhost):
+    device = vhost.connect("bob", "device", **KEPT)
+    assert device.subscribe("$share/g/jobs", qos=1) == [1]
+    device.disconnect()
+    broker.api("DELETE", f"queues/{vhost.name}/mqtt-share-g%2Fjobs")
+    vhost.limit(max_queues=1)
+    device = vhost.connect("bob", "device", **KEPT)
+    assert device.drain() == [] and len(broker.get(f"queues/{vhost.name}")) == 1
+    vhost.limit(max_queues=2)
+    eventually(lambda: any(one["routing_key"] == "jobs" for one in broker.get(f"bindings/{vhost.name}")), 20)
+    send(vhost, "jobs")
+    assert device.message().topic == "jobs"
+
+
+@pytest.mark.parametrize("path", ["users/{user}", "permissions/{vhost}/{user}"])
+def test_deleting_a_user_or_its_permissions_discards_nothing_from_its_session(broker, vhost, path):
+    user, before = vhost.add_user(), discarded(broker)
+    device = vhost.connect(user, "device", receive_maximum=1, **KEPT)
+    assert device.subscribe("t/+", qos=1) == [1]
+    names = [f"t/{number}" for number in range(8)]
+    send(vhost, *names[:6])
+    device.message(ack=False)
+    broker.api("DELETE", path.format(user=user, vhost=vhost.name))
+    device.expect_closed(NOT_AUTHORIZED)
+    send(vhost, *names[6:])
+    assert topics(vhost.connect("bob", "device", **KEPT).drain()) == names and discarded(broker) == before
 
 
 # Internal queues

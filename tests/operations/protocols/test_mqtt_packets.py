@@ -219,8 +219,12 @@ def test_other_protocols_and_versions_are_refused(broker):
         client.send(frame(CONNECT, string(name) + bytes([level, 2, 0, 0]) + string("c")))
         return outcome(client)
 
-    assert answer("MQIsdp", 3) == answer("MQTT", 3) == answer("MQTT", 6) == [(CONNACK, 1)]
+    assert answer("MQIsdp", 4) == answer("MQTT", 3) == answer("MQTT", 6) == [(CONNACK, 1)]
     assert answer("MQTX", 4) in ([], [(CONNACK, 1)])
+
+
+def test_a_broker_without_users_admits_a_user_name_with_colons(broker):
+    broker.connect(user="AA:BB:CC:DD:EE:FF").ping()
 
 
 @both_versions

@@ -170,7 +170,7 @@ def test_a_flood_of_pings_that_is_never_read_queues_few_pongs(broker):
 
 
 def test_a_refused_upgrade_is_explained(broker):
-    for arguments, status, reason in [({"path": "/mqtt"}, 404, "connect to /ws"),
+    for arguments, status, reason in [({"path": "/other"}, 404, "/ws"),
                                       ({"Sec-WebSocket-Version": 8}, 426, "must be 13"),
                                       ({"Sec-WebSocket-Protocol": "stomp"}, 400, "must offer mqtt"),
                                       ({"Cookie": "c" * 100_000}, 431, "exceeds"),

@@ -140,7 +140,10 @@ AMQP10_ROWS = {
     "get a queue": ("FTICWRD.", request("GET", "/queues/q")),
     "put a queue": ("FTIC....", request("PUT", "/queues/q", {})),
     "put a generated queue": ("FTIC....", declare_with()),
-    "dead-letter to an exchange": ("FTI.....", declare_with(dead_letter_exchange="x")),
+    "dead-letter to an exchange": ("F.I.....", declare_with(dead_letter_exchange="x")),
+    "dead-letter to a topic": ("F.I.....", declare_with(dead_letter_exchange="x", dead_letter_routing_key="k")),
+    "dead-letter to a permitted topic": ("FTI.....", declare_with(dead_letter_exchange="x",
+                                                                  dead_letter_routing_key="mine")),
     "dead-letter to another exchange": ("........", declare_with(dead_letter_exchange="amq.fanout")),
     "delete a queue": ("FTIC....", request("DELETE", "/queues/q")),
     "purge a queue": ("FTI..R..", request("DELETE", "/queues/q/messages")),
@@ -148,6 +151,7 @@ AMQP10_ROWS = {
     "delete an exchange": ("FTIC....", request("DELETE", "/exchanges/x")),
     "bind a queue": ("F.I.....", bind("k", destination_queue="q")),
     "bind a permitted topic": ("FTI.....", bind("mine", destination_queue="q")),
+    "bind a topic exchange": ("F.I.....", bind("mine", destination_exchange="amq.topic")),
     "bind another exchange": ("........", bind("mine", destination_exchange="amq.fanout")),
     "unbind": ("F.I.....", request("DELETE", "/bindings/src=x;dstq=q;key=%23;args=")),
 }
@@ -237,6 +241,9 @@ STOMP_ROWS = {
     "subscribe to another exchange": ("........", subscribe("/exchange/amq.fanout")),
     "subscribe with a backlog": ("F.I.....", subscribe("/topic/k", x_queue_name="q", durable=True, auto_delete=False)),
     "subscribe with another queue": ("........", subscribe("/topic/mine", x_queue_name="foreign")),
+    "dead-letter to an exchange": ("F.I.....", subscribe("/topic/mine", x_dead_letter_exchange="x")),
+    "dead-letter to a permitted topic": ("FTI.....", subscribe("/topic/mine", x_dead_letter_exchange="x",
+                                                               x_dead_letter_routing_key="mine")),
     "dead-letter to another exchange": ("........", subscribe("/topic/mine", x_dead_letter_exchange="amq.fanout")),
 }
 

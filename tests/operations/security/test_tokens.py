@@ -64,6 +64,11 @@ def may_publish(connection, key, exchange="", **options):
     return allowed(connection, lambda channel: channel.publish(key, b"", exchange, **options))
 
 
+def may_dead_letter(connection, **arguments):
+    arguments = {f"x-dead-letter-{name.replace('_', '-')}": value for name, value in arguments.items()}
+    return allowed(connection, lambda channel: channel.declare("", durable=False, exclusive=True, arguments=arguments))
+
+
 def update_secret(connection, token):
     """Returns the code with which the broker closes the connection, or None. pika lacks this method."""
     arguments = len(token).to_bytes(4, "big") + token.encode() + b"\0"
@@ -402,3 +407,14 @@ def test_single_sign_on_in_the_console(make_broker, provider):
         driver.refresh()
         console.find("form.login")
         assert console.problems() == []
+
+
+def test_a_token_for_some_topics_creates_no_route_into_their_exchange(cluster, provider):
+    for write, unrestricted in [("*/*/own.*", False), ("*/*/own.* segue.write:*/other/*", False), ("*/*/*", True),
+                                ("*/*/own.* segue.write:*/amq.topic/*", True)]:
+        connection = connect(cluster, provider.token(f"segue.configure:*/* segue.read:*/*/* segue.write:{write}"))
+        binding = spec.Exchange.Bind(source="amq.direct", destination="amq.topic", routing_key=write)
+        assert allowed(connection, lambda channel: channel.call(binding)) == unrestricted, write
+        assert may_dead_letter(connection, exchange="amq.topic") == unrestricted, write
+        assert may_dead_letter(connection, exchange="amq.topic", routing_key="foreign") == unrestricted, write
+        assert may_dead_letter(connection, exchange="amq.topic", routing_key="own.dead"), write

@@ -19,6 +19,7 @@ from enum import IntEnum
 
 TIMEOUT = 60
 V3, V5 = 4, 5  # the protocol levels of MQTT 3.1.1 and 5
+V31, BRIDGE = 3, 0x80  # the level of MQTT 3.1, and the bit that Mosquitto's bridges add to a level
 
 Type = IntEnum("Type", "CONNECT CONNACK PUBLISH PUBACK PUBREC PUBREL PUBCOMP SUBSCRIBE SUBACK UNSUBSCRIBE UNSUBACK "
                        "PINGREQ PINGRESP DISCONNECT AUTH")
@@ -109,7 +110,8 @@ def connect_packet(version, client_id, clean_start=True, keep_alive=0, user=None
         flags |= 4 | will.qos << 3 | will.retain << 5
         payload += encode_properties(version, will.properties) + string(will.topic) + string(will.payload)
     payload += b"".join(string(value) for value in (user, password) if value is not None)
-    return frame(CONNECT, string("MQTT") + bytes([version, flags]) + u16(keep_alive)
+    name = "MQIsdp" if version & ~BRIDGE == V31 else "MQTT"
+    return frame(CONNECT, string(name) + bytes([version, flags]) + u16(keep_alive)
                  + encode_properties(version, properties) + payload)
 
 
