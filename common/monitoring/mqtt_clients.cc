@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <tuple>
 
 #include "common/base/utf8.h"
 #include "common/names/mqtt_names.h"
@@ -38,10 +39,11 @@ Status add_session_queues(RequestSender& session, SessionsById& clients) {
   return {};
 }
 
-/// Users without rights on a session can use its client id too. Prefer the session's consumer.
+/// Users without rights on a session can use its client id too. Prefer the session's consumer,
+/// and then the user who is named like the client.
 void choose_connection(const v1::SessionDescription& connection, MqttClient& client) {
   const auto rank = [](const v1::SessionDescription& one) {
-    return std::pair(one.consumers() > 0, one.opened_ms());
+    return std::tuple(one.consumers() > 0, one.user() == one.client_name(), one.opened_ms());
   };
   if (!client.connection || rank(*client.connection) < rank(connection))
     client.connection = connection;

@@ -53,7 +53,6 @@ Reply delete_mqtt_session(Call& call) {
 /// Returns an empty page if nothing has ever been retained in the virtual host.
 Result<v1::BrowseOk> read_retained(Call& call, const std::string& filter, const std::string& after,
                                    std::string& bodies) {
-  SEGUE_RETURN_IF_ERROR(check_topic_filter(filter));
   Result<v1::Reply> reply = call.session.request(browse_retained(filter, after), &bodies);
   if (reply) return std::move(*reply->mutable_browse_ok());
   if (reply.status().code() == Code::kNotFound) return v1::BrowseOk();
@@ -62,6 +61,7 @@ Result<v1::BrowseOk> read_retained(Call& call, const std::string& filter, const 
 
 Reply list_retained(Call& call) {
   const std::string filter = call.query("filter").empty() ? "#" : call.query("filter");
+  SEGUE_RETURN_IF_ERROR(check_topic_filter(filter));
   SEGUE_ASSIGN_OR_RETURN(count, call.number("count", 20));
   SEGUE_ASSIGN_OR_RETURN(truncate, call.number("truncate", UINT64_MAX));
   if (count == 0) return bad_request("count must be at least 1");

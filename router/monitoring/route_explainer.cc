@@ -259,9 +259,11 @@ class RouteExplainer::Explanation {
              if (!table || !(*table)->bind({BindingNumber(1), QueueId(1), "", binding.routing_key(),
                                             binding.arguments()}))
                return false;
+             const RoutedMessage message{key, header_.properties()};
              std::vector<RouteTarget> targets;
-             budget_.spend(4 * binding.ByteSizeLong() +
-                           (*table)->match_step({key, header_.properties()}, 0, targets));
+             budget_.spend(4 * binding.ByteSizeLong());
+             for (std::size_t part = 0; part < (*table)->step_count(message); ++part)
+               budget_.spend((*table)->match_step(message, part, targets));
              if (targets.empty()) return false;
              step.set_key(binding.routing_key());
              step.set_filter(stored_filter(binding.routing_key(), binding.arguments()));

@@ -1,6 +1,7 @@
 #include "router/protocols/mqtt/context.h"
 
 #include "router/base/errors.h"
+#include "router/catalog/access.h"
 
 namespace segue::router::mqtt {
 
@@ -19,6 +20,11 @@ void Context::fail(Outcome error) {
 
 Outcome Context::failure_outcome() const {
   return reason_ ? Outcome{*reason_, failure->message()} : outcome_of(make_error(*failure, ""));
+}
+
+Status Context::check_read_right(const std::string& key) const {
+  return check_subscription(services.catalog.state(), client.principal, client.vhost,
+                            services.config.mqtt.exchange, key);
 }
 
 void Context::request(v1::Request message, OnReply on_reply) {

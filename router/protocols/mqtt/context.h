@@ -97,6 +97,8 @@ struct Context : WireContext {
   /// Sends a request, and stops reading packets until `on_reply` has run. That never happens if the
   /// session ends or the connection fails first.
   void request(v1::Request message, OnReply on_reply);
+  /// Checks that the user may still read `key`, the key of a filter or a topic, from the exchange.
+  Status check_read_right(const std::string& key) const;
 
   Services& services;
   SessionLink::Owner& owner;

@@ -131,6 +131,12 @@ Step Deliveries::send_message(const Held& held, const Subscription* shared) {
   } else {
     match = parts_.subscriptions.match(message, context_.client.id);
     context_.spend(parts_.subscriptions.scanned_count() * (4 + message.topic.size()));
+    // The subscription that selected the message may have ended while it was suspended.
+    if (match.unrouted && message.from_mqtt_exchange &&
+        !context_.check_read_right(message.routing_key)) {
+      match = {};
+      match.suspended = true;
+    }
   }
   Discards& discards = context_.services.discards;
   if (!match.wanted) {

@@ -206,6 +206,7 @@ const Message& DeliveryConverter::convert(std::string_view serialized) {
   message_.topic = topic_of_message(header_.routing_key(), exact.topic());
   message_.routing_key = routing_key_of_topic(message_.topic);
   message_.from_mqtt = properties.has_mqtt();
+  message_.from_mqtt_exchange = header_.exchange() == exchange_;
   message_.is_dead_letter =
       !properties.headers().empty() && properties.headers().contains("x-death");
   // Unlike in RabbitMQ, a missing delivery mode gives QoS 1, because native clients set none.

@@ -32,6 +32,8 @@ struct Message {
   std::string topic;
   std::string routing_key;  // the translation of `topic`
   bool from_mqtt = false;
+  /// True if it was published to the MQTT exchange, whose topic permissions then apply to it.
+  bool from_mqtt_exchange = false;
   bool is_dead_letter = false;
   std::uint8_t qos = 0;
   bool retain = false;

@@ -132,10 +132,12 @@ void Subscriber::advance() {
 
 void Subscriber::start_review_if_due() {
   const Client& client = context_.client;
-  if (!has_catalog_user()) return;
   // A suspended group sends no delivery that would wake the connection, so keep checking.
-  if (check_rights_at_ != TimePoint::max())
+  if (context_.services.time.now >= check_rights_at_) {
     check_rights_at_ = context_.services.time.now + kRightsCheckInterval;
+    if (std::exchange(retries_join_, false)) reviewed_rights_.reset();
+  }
+  if (!has_catalog_user() && reviewed_rights_) return;
   const Users& users = context_.services.catalog.state().users();
   const std::size_t rights = users.rights_hash(client.principal.name, client.vhost);
   if (reviewed_rights_ == rights) return;
@@ -152,15 +154,9 @@ void Subscriber::start_review_if_due() {
   job_ = std::make_unique<Job>(Job{Type::kSubscribe, {}, [] {}});
 }
 
-Status Subscriber::check_rights(const Subscription& subscription) const {
-  const Client& client = context_.client;
-  return check_subscription(context_.services.catalog.state(), client.principal, client.vhost,
-                            context_.services.config.mqtt.exchange, subscription.key);
-}
-
 void Subscriber::review_filter() {
   Subscription& subscription = *table_.find(entry().filter);
-  if (const Status allowed = check_rights(subscription); !allowed)
+  if (const Status allowed = context_.check_read_right(subscription.key); !allowed)
     return end_filter({Reason::kNotAuthorized, allowed.message()});
   if (is_shared_filter(subscription.filter) && subscription.consumer == 0) return subscribe();
   subscription.is_suspended = false;
@@ -171,8 +167,11 @@ void Subscriber::suspend(const Outcome& cause) {
   Subscription& subscription = *table_.find(entry().filter);
   // The other members of the group then get the messages that this one has not been sent.
   cancel(std::exchange(subscription.consumer, 0));
-  if (is_shared_filter(subscription.filter) && has_catalog_user())
-    check_rights_at_ = context_.services.time.now + kRightsCheckInterval;
+  if (is_shared_filter(subscription.filter)) {
+    retries_join_ |= cause.reason != Reason::kNotAuthorized;
+    if (retries_join_ || has_catalog_user())
+      check_rights_at_ = context_.services.time.now + kRightsCheckInterval;
+  }
   if (std::exchange(subscription.is_suspended, true)) return;
   context_.services.log.warn("mqtt_subscription_suspended", {{"vhost", context_.client.vhost},
                                                              {"client", context_.client.id},
@@ -191,7 +190,7 @@ void Subscriber::describe(v1::MqttConnection& connection) const {
     described.set_retain_as_published(subscription.options.retain_as_published);
     described.set_id(subscription.options.id);
     // Check the rights now, because an idle connection has not reviewed them yet.
-    described.set_suspension(check_rights(subscription).message());
+    described.set_suspension(context_.check_read_right(subscription.key).message());
     if (described.suspension().empty() && is_shared_filter(filter) && subscription.is_suspended)
       described.set_suspension("its group cannot be joined; the router's log has the reason");
   }

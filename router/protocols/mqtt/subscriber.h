@@ -75,8 +75,6 @@ class Subscriber {
     return !context_.client.principal.name.empty() && context_.client.principal.token == nullptr;
   }
   void start_review_if_due();
-  /// Checks that the user may receive the messages of a subscription that it already has.
-  Status check_rights(const Subscription& subscription) const;
   void review_filter();
   void suspend(const Outcome& cause);
   /// Sends the binds and unbinds of the next filters without waiting for each reply. A request that
@@ -123,6 +121,8 @@ class Subscriber {
   /// The Users::rights_hash() of the latest review. Unset while another review is due.
   std::optional<std::size_t> reviewed_rights_ = 0;
   TimePoint check_rights_at_ = TimePoint::max();
+  /// True if a group could not be joined for another reason than the rights, such as a limit.
+  bool retries_join_ = false;
   /// The latest filter that was refused, and the reason.
   std::unique_ptr<std::pair<std::string, std::string>> refusal_;
   bool sends_retained_ = false;  // for the current filter

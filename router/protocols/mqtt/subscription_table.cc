@@ -125,12 +125,7 @@ void SubscriptionTable::remove(const std::string& filter) {
   for (auto [entry, end] = literal_.equal_range(subscription.key); entry != end;)
     entry = entry->second == &subscription ? literal_.erase(entry) : std::next(entry);
   if (subscription.options.no_local) --no_local_count_;
-  if (subscription.is_suspended && !is_shared_filter(filter) &&
-      withdrawn_.size() < kMaxScannedSubscriptions) {
-    withdrawn_.push_back(subscription);
-  } else {
-    memory_bytes_ -= bytes_of(subscription);
-  }
+  memory_bytes_ -= bytes_of(subscription);
 }
 
 Match SubscriptionTable::match(const Message& message, std::string_view client_id) const {
@@ -140,7 +135,6 @@ Match SubscriptionTable::match(const Message& message, std::string_view client_i
   for (const Subscription* subscription : scanned_) {
     if (!is_shared_filter(subscription->filter)) result.add(*subscription, message, client_id);
   }
-  for (const Subscription& subscription : withdrawn_) result.add(subscription, message, client_id);
   if (!result.routed && !result.matched && !result.suspended)
     result.add_unrouted(highest_qos_.value_or(1));
   return result;

@@ -43,13 +43,15 @@ struct Match {
   void add(const Subscription& subscription, const Message& message, std::string_view client_id);
   /// Accepts a message that has reached the queue on another path, or whose subscription has ended.
   void add_unrouted(std::uint8_t highest_qos) {
-    matched = wanted = true;
+    unrouted = matched = wanted = true;
     qos = std::min<std::uint8_t>(highest_qos, 1);
   }
 
   /// True if a binding has selected the message, and if a filter matches its topic.
   bool routed = false;
   bool matched = false;
+  /// True if add_unrouted() has accepted the message.
+  bool unrouted = false;
   /// True if a suspended subscription matches, which counts for none of the other fields.
   bool suspended = false;
   /// True if a matching subscription remains after the No Local option.
@@ -77,7 +79,7 @@ class SubscriptionTable {
   /// could reach it with `others` more.
   bool has_room(const std::string& filter, std::size_t others = 0) const;
   /// Returns the number of subscriptions with which match() compares every message.
-  std::size_t scanned_count() const { return scanned_.size() + withdrawn_.size(); }
+  std::size_t scanned_count() const { return scanned_.size(); }
   bool has_no_local() const { return no_local_count_ > 0; }
   std::uint64_t memory_bytes() const { return memory_bytes_; }
 
@@ -100,9 +102,6 @@ class SubscriptionTable {
   std::multimap<std::string_view, const Subscription*> literal_;
   /// The other subscriptions, including the shared ones.
   std::vector<const Subscription*> scanned_;
-  /// The suspended subscriptions that the client has ended. The queue may still hold their
-  /// messages.
-  std::vector<Subscription> withdrawn_;
   std::size_t no_local_count_ = 0;
   /// The highest QoS that the connection has been granted, even if it has unsubscribed since.
   std::optional<std::uint8_t> highest_qos_;
