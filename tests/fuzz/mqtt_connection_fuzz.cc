@@ -76,7 +76,7 @@ v1::CatalogEntry mqtt_queues() {
   };
   for (const char* name : {segue::kMqttRetainedQueue, segue::kMqttRecordQueue})
     add_queue(name)["x-last-value"].set_bool_value(true);
-  const std::string session = mqtt::session_queue_name("c");
+  const std::string session = segue::session_queue_name("c");
   add_queue(session)["x-expires"].set_int_value(86'400'000);
   add_binding(session, "#") = mqtt::binding_arguments("#", {.qos = 2});
   add_queue("mqtt-share-g/a");

@@ -57,8 +57,8 @@ std::pair<std::string, Properties> deliver(std::string_view header) {
 }
 
 void check_message(const mqtt::Publish& publish) {
-  if (publish.topic.empty() || publish.topic.size() > kMaxTopicBytes) return;
-  SEGUE_CHECK(filter_matches(publish.topic, publish.topic));
+  if (publish.topic.empty() || publish.topic.size() > segue::kMaxTopicBytes) return;
+  SEGUE_CHECK(segue::filter_matches(publish.topic, publish.topic));
   segue::v1::MessageHeader header;
   mqtt::fill_header(publish, 1'700'000'000'000, header);
   const std::pair expected(std::string(publish.topic), forwarded(publish.properties));
@@ -78,11 +78,11 @@ void check_packet(const mqtt::Packet& packet, mqtt::Version version) {
     mqtt::Subscribe subscribe;
     if (mqtt::parse(packet, version, subscribe)) return;
     for (const mqtt::Subscribe::Entry& entry : subscribe.entries) {
-      const std::string filter(without_group(entry.filter));
+      const std::string filter(segue::without_group(entry.filter));
       std::string topic = filter;
       std::ranges::replace(topic, '+', 'x');
       std::ranges::replace(topic, '#', 'x');
-      SEGUE_CHECK(filter_matches(filter, topic));
+      SEGUE_CHECK(segue::filter_matches(filter, topic));
     }
   } else {
     mqtt::Ack ack;

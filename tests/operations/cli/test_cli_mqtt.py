@@ -143,6 +143,14 @@ def test_retained_messages_are_listed_and_removed(site):
     assert topics("fw/#") == ["fw/1.2/url"]
 
 
+def test_a_route_passes_over_the_record_of_a_shared_subscription(site):
+    worker = site.connect("worker", **KEPT)
+    assert worker.subscribe("$share/g/jobs") == worker.subscribe("a/b") == [0]
+    for _ in range(3):
+        assert "MQTT client worker" in site.segue("route", "--topic", "a/b")
+    assert "MQTT group $share/g/jobs" in site.segue("route", "--topic", "jobs")
+
+
 def test_routes_traces_and_consumers_name_topics(site):
     dashboard, pump = site.connect("dashboard"), site.connect("pump")
     dashboard.subscribe("plant/#", qos=1)
@@ -161,7 +169,7 @@ def test_routes_traces_and_consumers_name_topics(site):
     assert (clients("fw/1.2/url"), clients("fw/1.2/#"), clients("+/7/x"), clients("x/#", 3)) == (
         ["pump"], ["pump"], ["dashboard"], [])
     assert "subscription 'plant/+/cmd' -> MQTT client pump\n" in site.segue("route", "amq.topic", "plant/7/cmd")
-    assert "discarded" in site.segue("route", "--topic", "plant.7")
+    assert "discarded" in site.segue("route", "--topic", "plant.7", code=3)
 
     terms, events = {"topic": "fw/+/url"}, []
     terms["id"] = site.cluster.api("POST", "trace/%2F", terms).json["id"]
