@@ -391,6 +391,12 @@ amqp:
   # Maximum size of the publishes in one transaction, up to a quarter of memory_limit.
   # Unit: bytes. From 1KiB to 1GiB. Default: 256MiB.
   max_transaction_bytes: 256MiB
+  # How long an AMQP 1.0 client may send nothing before its connection is closed.
+  # Unit: duration. From 1s to 1d. Default: 3m.
+  idle_timeout: 3m
+  # The user as whom AMQP 1.0 clients log in with SASL ANONYMOUS. By default they are refused.
+  # Unit: text. Default: see above.
+  # anonymous_user: visitors
 
 mqtt:
   # Virtual host of MQTT clients whose user name does not have the form VHOST:USER.

@@ -98,6 +98,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         peers(router_id, catalog, nodes, sessions, time,
               [this](const v1::RouterQuery& query) { return answer(query); }),
         queues(lookup, node_requests, delivery, routes, peers),
+        gets(lookup, delivery.gets(), publish, sessions, time),
         lists(lookup, node_requests, usage, sessions),
         report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, sessions, time),
         cluster(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
@@ -111,7 +112,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         explainer(config.mqtt.exchange, catalog, sessions),
         attention(lookup, leaders, node_requests, peers, sessions, time),
         requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions,
-                 {topology, queues, delivery, lists, cluster, connections, history, traces,
+                 {topology, queues, gets, delivery, lists, cluster, connections, history, traces,
                   explainer, attention},
                  audit),
         exclusive(lookup, catalog_requests, sessions, time, log),
@@ -128,6 +129,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         wire_config(config),
         wire({wire_config, shares, incarnation, core, catalog, peers, fences, time, log}) {
     catalog.set_observer(this);
+    memory.set_max_sessions(config.limits.max_sessions);
     if (tokens.enabled()) audit.enable();
   }
 
@@ -232,6 +234,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   TopologyRequests topology;
   RouterPeers peers;
   QueueRequests queues;
+  GetRequests gets;
   ListRequests lists;
   ClusterReport report;
   ClusterRequests cluster;
@@ -278,6 +281,7 @@ std::uint64_t Router::incarnation() const {
 void Router::set_limits(const ClusterConfig& config) {
   components_->publish.set_limits(config.limits);
   components_->delivery.set_limits(config.limits);
+  components_->memory.set_max_sessions(config.limits.max_sessions);
   components_->requests.set_max_in_flight(config.limits.max_requests_in_flight);
   components_->core.set_options(core_options(config, components_->shares));
   components_->server.set_max_message_bytes(config.limits.max_message_bytes);
@@ -522,6 +526,7 @@ void Router::end_iteration() {
     components_->node_went_down = false;
     components_->lists.end_iteration();
     components_->publish.end_iteration();
+    components_->gets.end_iteration();
     components_->core.end_iteration();
     components_->fences.end_iteration();
     components_->nodes.flush(components_->catalog.state(), components_->time.now);

@@ -409,6 +409,8 @@ void RouterProcessImpl::stop(int signal) {
   if (state_ == State::kDraining) state_deadline_ = {};
   if (state_ != State::kServing) return;
   log_.info("router_stopping", {{"signal", signal}, {"sessions", router_.session_count()}});
+  // A refused TCP connection makes every client retry, which an error in the handshake does not.
+  tcp_.stop_listening();
   router_.begin_drain();
   state_ = State::kDraining;
   state_deadline_ = clock_.now() + config_.timeouts.shutdown;

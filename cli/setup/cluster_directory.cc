@@ -216,7 +216,7 @@ class ClusterDirectory {
   }
 
   void warn_of_anonymous_logins() const {
-    for (const char* protocol : {"mqtt", "stomp"}) {
+    for (const char* protocol : {"amqp", "mqtt", "stomp"}) {
       if (!is_new_ || anonymous_user(config_, protocol).empty()) continue;
       console_.note(fmt::format(
           "segue: note: {0}.anonymous_user is set, so that protocol's listeners keep their "

@@ -182,6 +182,9 @@ struct AmqpConfig {
   std::string product = "RabbitMQ";
   std::string version = "4.2.0";
   std::uint64_t max_transaction_bytes = 256ull << 20;
+  // These two apply only to AMQP 1.0.
+  std::chrono::milliseconds idle_timeout{180'000};
+  std::string anonymous_user;  // the user of SASL ANONYMOUS; empty to refuse it
 };
 
 /// Settings of the MQTT listeners. See docs/reference/mqtt.md.

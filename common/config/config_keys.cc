@@ -335,6 +335,12 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"amqp.max_transaction_bytes", kSize, false, "256MiB", kKiB, kGiB, "",
      "Maximum size of the publishes in one transaction, up to a quarter of memory_limit.",
      SEGUE_FIELD(amqp.max_transaction_bytes)},
+    {"amqp.idle_timeout", kDuration, false, "3m", kSecond, kDay, "",
+     "How long an AMQP 1.0 client may send nothing before its connection is closed.",
+     SEGUE_FIELD(amqp.idle_timeout)},
+    {"amqp.anonymous_user", kText, false, "", kNone, kNone, "",
+     "The user as whom AMQP 1.0 clients log in with SASL ANONYMOUS. By default they are refused.",
+     SEGUE_FIELD(amqp.anonymous_user)},
 
     {"mqtt.vhost", kText, false, "/", kNone, kNone, "",
      "Virtual host of MQTT clients whose user name does not have the form VHOST:USER.",

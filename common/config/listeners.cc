@@ -92,6 +92,7 @@ std::string listen_address(const RouterConfig& router, std::string_view name) {
 }
 
 std::string_view anonymous_user(const ClusterConfig& config, std::string_view protocol) {
+  if (protocol == "amqp") return config.amqp.anonymous_user;
   if (protocol == "mqtt") return config.mqtt.anonymous_user;
   return protocol == "stomp" ? config.stomp.anonymous_user : std::string_view();
 }

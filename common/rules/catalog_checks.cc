@@ -32,11 +32,13 @@ Status unknown_queue_argument(const std::string& object, const std::string& name
 }
 
 Status invalid_argument_value(const std::string& object, const std::string& name,
-                              const v1::FieldValue& value, const std::string& allowed) {
+                              const v1::FieldValue& value, const std::string& allowed,
+                              std::string_view unsuitable_type = {}) {
   const std::string argument = quoted_name(name);
   return with_cause(unmet(fmt::format("argument {} of {} is {}; it must be {}", argument, object,
                                       describe(value), allowed)),
-                    Cause::INVALID_ARGUMENT, {object, argument, describe(value), allowed});
+                    Cause::INVALID_ARGUMENT,
+                    {object, argument, describe(value), allowed, unsuitable_type});
 }
 
 std::size_t bytes_of(const Arguments& arguments) {
@@ -335,7 +337,8 @@ Status check_queue(const v1::QueueDefinition& queue, bool lenient) {
     }
     if (!suits_type(queue, *argument)) {
       return invalid_argument_value(
-          object, name, value, stream ? "left out for a stream" : "left out, except for a stream");
+          object, name, value, stream ? "left out for a stream" : "left out, except for a stream",
+          queue_type(queue));
     }
     const QueueArgument* const needed = missing_prerequisite(queue, argument);
     if (needed != nullptr && value_of(queue, *needed) == nullptr) {
@@ -345,9 +348,14 @@ Status check_queue(const v1::QueueDefinition& queue, bool lenient) {
   }
   if (value_of(queue, kDeadLetterRoutingKey) != nullptr &&
       value_of(queue, kDeadLetterExchange) == nullptr) {
-    return unmet(object +
-                 ": the argument 'x-dead-letter-routing-key' needs 'x-dead-letter-exchange'; set "
-                 "both (an empty string selects the default exchange)");
+    const Status error =
+        unmet(object +
+              ": the argument 'x-dead-letter-routing-key' needs 'x-dead-letter-exchange'; set "
+              "both (an empty string selects the default exchange)");
+    return with_cause(
+        error, Cause::INVALID_ARGUMENT,
+        {object, quoted_name(kDeadLetterRoutingKey.name),
+         describe(*value_of(queue, kDeadLetterRoutingKey)), "used with 'x-dead-letter-exchange'"});
   }
   const std::string clash = decide_kind(queue).clash;
   return clash.empty() ? Status() : unmet(fmt::format("{}: {}", object, clash));

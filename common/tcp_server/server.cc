@@ -42,7 +42,15 @@ class Acceptor {
         serve_(std::move(serve)),
         sockets_(sockets) {}
 
+  /// Returns true if the connections are handed to a SocketSet.
+  bool hands_over() const { return sockets_ != nullptr; }
+  void close() {
+    error_code ignored;
+    socket_.close(ignored);
+  }
+
   void accept() {
+    if (!socket_.is_open()) return;
     if (sockets_ != nullptr && sockets_->is_behind()) return accept_after(kCatchUpPause);
     socket_.async_accept(peer_, [this](error_code error, asio::ip::tcp::socket client) {
       // The process is probably out of descriptors, so an immediate retry would spin.
@@ -169,6 +177,15 @@ Result<std::string> Server::listen(const std::string& address, std::string_view 
         });
   };
   return running.accept_on(address, serve, &sockets);
+}
+
+void Server::stop_listening() {
+  if (loop_ == nullptr) return;
+  asio::post(loop_->io, [&running = *loop_] {
+    for (const std::shared_ptr<Acceptor>& acceptor : running.acceptors) {
+      if (acceptor->hands_over()) acceptor->close();
+    }
+  });
 }
 
 void Server::set_certificate(Certificate certificate, std::size_t handshake_bytes) {

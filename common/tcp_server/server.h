@@ -33,6 +33,8 @@ class Server {
   Result<std::string> listen(const std::string& address, std::string_view protocol,
                              SocketSet& sockets, Transport transport, ClientCertificate wanted,
                              std::shared_ptr<const WebSocketOptions> websocket = nullptr);
+  /// Closes the listeners that listen() has opened. Their connections stay open.
+  void stop_listening();
   /// Sets the certificate for new TLS connections, and the memory for all unfinished handshakes.
   /// Open connections are not affected.
   void set_certificate(Certificate certificate, std::size_t handshake_bytes);

@@ -2187,6 +2187,7 @@ components:
         connected_at: {type: integer, description: "In Unix milliseconds."}
         type: {type: string}
         auth_mechanism: {type: string}
+        container_id: {type: string, description: "Only for AMQP 1.0: the container id in the client's open frame."}
         user_provided_name: {type: string}
         client_properties: {$ref: "#/components/schemas/Table"}
     Channel:

@@ -1,5 +1,7 @@
 #include "router/base/errors.h"
 
+#include "common/rules/catalog_checks.h"
+
 namespace segue::router {
 
 v1::Error make_error(Code code, std::string_view entity, std::string text) {
@@ -18,7 +20,7 @@ v1::Error make_error(const Status& status, std::string_view entity) {
 }
 
 Status no_such_object(std::string_view kind, std::string_view name) {
-  const std::string object = std::string(kind) + " " + in_quotes(name);
+  const std::string object = std::string(kind) + " " + quoted_name(name);
   return with_cause(Status(Code::kNotFound, "no " + object), Cause::NO_SUCH_OBJECT, {object});
 }
 

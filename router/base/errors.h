@@ -8,6 +8,10 @@
 
 namespace segue::router {
 
+/// In the native protocol and in AMQP 0-9-1, a client closes with a lower code if nothing has
+/// failed.
+inline constexpr std::uint32_t kFirstErrorCode = 300;
+
 /// Builds a protocol error. `entity` names the affected queue, exchange or field.
 v1::Error make_error(Code code, std::string_view entity, std::string text);
 

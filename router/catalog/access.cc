@@ -14,6 +14,7 @@
 #include "common/names/reply_queue.h"
 #include "common/proto_helpers/mqtt_binding.h"
 #include "common/routing/exchange_router.h"
+#include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
 #include "router/base/errors.h"
 
@@ -121,9 +122,9 @@ class PermissionCheck {
     if (is_internal_queue(name) && !user_.has_role(kAdministratorTag)) {
       status_ = administrator("using an internal queue");
     } else if (match == Pattern::Match::kNo) {
-      const std::string object = fmt::format("{} {}", kind, in_quotes(name));
+      const std::string object = fmt::format("{} {}", kind, quoted_name(name));
       status_ = with_cause(missing(permission, kind, name), Cause::NO_PERMISSION,
-                           {object, in_quotes(user_.name()), permission});
+                           {object, quoted_name(user_.name()), permission});
     } else {
       status_ = undecided(permission, kind, name);
     }
@@ -191,14 +192,14 @@ Status check_topic(const CatalogState& catalog, const Rights& user, const std::s
     return {};
   const char* const permission = right == Right::kWrite ? "write" : "read";
   const std::string object =
-      fmt::format("topic {} in exchange {}", in_quotes(key), in_quotes(exchange));
+      fmt::format("topic {} in exchange {}", quoted_name(key), quoted_name(exchange));
   const std::string mqtt_name =
       user.dialect().uses_internal_queues ? " (in MQTT " + in_quotes(guess_filter(key)) + ")" : "";
   const Status error = refused(
       fmt::format("user {} has no {} permission for {}{} in virtual host {}; an administrator can "
                   "grant it (segue permission set --exchange)",
                   in_quotes(user.name()), permission, object, mqtt_name, in_quotes(vhost)));
-  return with_cause(error, Cause::NO_PERMISSION, {object, in_quotes(user.name()), permission});
+  return with_cause(error, Cause::NO_PERMISSION, {object, quoted_name(user.name()), permission});
 }
 
 /// Checks a new route into an exchange, on which messages keep the keys that their publishers
@@ -452,7 +453,7 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
       !user.may_use_internal(declare.name())) {
     return with_cause(refused(fmt::format("queue {}: names that begin with 'amq.' are reserved",
                                           in_quotes(declare.name()))),
-                      Cause::RESERVED_NAME, {"queue", in_quotes(declare.name())});
+                      Cause::RESERVED_NAME, {"queue", quoted_name(declare.name())});
   }
   if (user.is_anonymous()) return {};
   // Check this for each request, because a session stays open briefly after its user loses access.

@@ -7,6 +7,7 @@
 
 #include "common/base/bytes.h"
 #include "common/catalog/partitions.h"
+#include "common/rules/catalog_checks.h"
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -188,7 +189,7 @@ Result<const v1::ExchangeDefinition*> CatalogView::entry_exchange(std::string_vi
   const v1::ExchangeDefinition* exchange = state_.find_exchange(vhost, name);
   if (exchange == nullptr) return no_such_object("exchange", name);
   if (!exchange->internal()) return exchange;
-  const std::string object = "exchange " + in_quotes(name);
+  const std::string object = "exchange " + quoted_name(name);
   return with_cause(Status(Code::kAccessRefused,
                            object + " is internal: it accepts messages only from other exchanges"),
                     Cause::INTERNAL_EXCHANGE, {object});

@@ -18,7 +18,7 @@ Result<const v1::QueueDefinition*> QueueLookup::usable(const RequestContext& con
                                                        const std::string& name) const {
   SEGUE_ASSIGN_OR_RETURN(queue, find(context, name));
   if (!queue->exclusive() || local_owner(*queue) == context.session()) return queue;
-  const std::string object = "queue " + in_quotes(name);
+  const std::string object = "queue " + quoted_name(name);
   return with_cause(Status(Code::kResourceLocked, object + " is exclusive to another session"),
                     Cause::EXCLUSIVE_QUEUE, {object});
 }

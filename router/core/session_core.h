@@ -96,14 +96,12 @@ class SessionCore {
   bool accepts_publishes(const Session& session) const {
     return !draining_ || session.identity().management;
   }
-  /// Leaves the batch unconfirmed unless accepts_publishes(). See PublishPath::on_publish() for the
-  /// other arguments.
-  void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies, bool skips_sync = false,
-               std::vector<bool> retained_copies = {}) {
+  /// Leaves the batch unconfirmed unless accepts_publishes().
+  void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies,
+               PublishOptions options = {}) {
     if (!accepts_publishes(session)) return;
     if (session.status_only()) return close_without_catalog(session);
-    paths_.publish.on_publish(session, batch, std::move(bodies), skips_sync,
-                              std::move(retained_copies));
+    paths_.publish.on_publish(session, batch, std::move(bodies), std::move(options));
   }
   /// See InflightPublishes::has_full_disk().
   bool has_full_disk(ShardId shard) const { return paths_.publish.shards().has_full_disk(shard); }
@@ -115,6 +113,9 @@ class SessionCore {
     std::optional<v1::Error> error = paths_.publish.check_header(session, header);
     if (error) paths_.publish.audit_rejection(session, *error);
     return error;
+  }
+  bool has_unsettled(const Session& session) const {
+    return paths_.delivery.has_unsettled(session);
   }
   void settle(Session& session, const v1::Settle& settle);
   /// See DeliveryPath::share_prefetch(). Takes effect after the session's earlier requests.

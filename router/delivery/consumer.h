@@ -47,6 +47,11 @@ struct Subscription {
   RangeSet settled;
 
   std::uint64_t last_tag() const { return base + delivered; }
+  /// Returns the node's number of the oldest delivery that is not settled, or 0 if there is none.
+  std::uint64_t oldest_unsettled() const {
+    const std::uint64_t number = settled.contains(1) ? settled.front().last + 1 : 1;
+    return number <= delivered ? number : 0;
+  }
   void add_settled(NumberRange numbers);
   /// Forgets the deliveries, which the node has requeued, and waits for a new Subscribe.
   void reset();

@@ -8,6 +8,7 @@
 
 #include "common/base/utf8.h"
 #include "common/names/rabbitmq_names.h"
+#include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
 #include "router/base/errors.h"
 
@@ -21,6 +22,14 @@ constexpr std::size_t kMaxReaderBytes = 255;
 Status invalid(std::string_view name, std::string_view requirement) {
   return Status(Code::kPreconditionFailed,
                 fmt::format("consumer argument '{}' must be {}", name, requirement));
+}
+
+/// Like invalid(), with the cause from which other protocols word the error as RabbitMQ does.
+Status invalid_for(const v1::QueueDefinition& queue, std::string_view name,
+                   const v1::FieldValue& value, std::string_view requirement) {
+  return with_cause(invalid(name, requirement), Cause::INVALID_ARGUMENT,
+                    {"queue " + quoted_name(queue.name()), quoted_name(name), describe(value),
+                     requirement, name == kStreamOffset ? queue_type(queue) : ""});
 }
 
 Status unknown(const v1::Consume& consume, const std::string& name) {
@@ -85,14 +94,17 @@ Status read_stream_argument(const v1::Consume& consume, const std::string& name,
   return {};
 }
 
-Status check_stream_consumer(const v1::Consume& consume, const std::string& stream) {
-  const std::string object = "a consumer of stream " + in_quotes(stream);
+Status check_stream_consumer(const v1::Consume& consume, const v1::QueueDefinition& stream) {
+  const std::string object = "a consumer of stream " + in_quotes(stream.name());
+  // Two of the errors begin with RabbitMQ's text.
+  const std::string queue = fmt::format("stream queue {} in vhost {}", quoted_name(stream.name()),
+                                        quoted_name(stream.vhost()));
   if (consume.no_ack())
-    return Status(Code::kNotImplemented,
-                  object + " must acknowledge its messages; turn off automatic acknowledgements");
+    return Status(Code::kNotImplemented, "automatic acknowledgement not supported by " + queue +
+                                             "; turn off automatic acknowledgements");
   if (consume.prefetch_count() == 0)
     return Status(Code::kPreconditionFailed,
-                  object + " needs a prefetch count; set one with basic.qos");
+                  "consumer prefetch count is not set for " + queue + "; set one with basic.qos");
   if (consume.priority() != 0 || consume.arguments().contains("x-priority"))
     return Status(Code::kPreconditionFailed,
                   object + " receives every message, so it cannot have a priority");
@@ -111,7 +123,7 @@ Status read_consumer_arguments(const v1::Consume& consume, const v1::QueueDefini
                               stream ? "stream" : "partitioned queue", in_quotes(queue.name())));
   }
   if (stream) {
-    SEGUE_RETURN_IF_ERROR(check_stream_consumer(consume, queue.name()));
+    SEGUE_RETURN_IF_ERROR(check_stream_consumer(consume, queue));
     subscription.mutable_stream();
   }
   for (const auto& [name, value] : consume.arguments()) {
@@ -120,14 +132,14 @@ Status read_consumer_arguments(const v1::Consume& consume, const v1::QueueDefini
       SEGUE_RETURN_IF_ERROR(
           read_stream_argument(consume, name, value, now_ms, *subscription.mutable_stream()));
     } else if (name == kStreamOffset) {
-      return invalid(name, "left out, except for a stream");
+      return invalid_for(queue, name, value, "left out, except for a stream");
     } else if (name == "x-consumer-timeout" && !dialect.timeout_only_on_queues) {
       if (number <= 0) return invalid(name, "a positive integer (milliseconds)");
       subscription.set_ack_timeout_ms(static_cast<std::uint64_t>(number));
     } else if (name == "x-priority") {
       const std::int64_t nearest = std::clamp<std::int64_t>(number, INT32_MIN, INT32_MAX);
       if (!value.has_int_value() || (nearest != number && !consume.ignore_unknown_arguments()))
-        return invalid(name, "a 32-bit integer");
+        return invalid_for(queue, name, value, "a 32-bit integer");
       subscription.set_priority(static_cast<std::int32_t>(nearest));
     } else {
       SEGUE_RETURN_IF_ERROR(unknown(consume, name));

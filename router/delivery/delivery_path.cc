@@ -101,6 +101,15 @@ std::size_t DeliveryPath::consumer_count(const Session& session) const {
   return state == nullptr ? 0 : state->by_number.size();
 }
 
+bool DeliveryPath::has_unsettled(const Session& session) const {
+  const GetDeliveries* const gets = gets_.find(session.id());
+  if (gets != nullptr && gets->unsettled() > 0) return true;
+  const SessionConsumers* const state = consumers_.find(session.id());
+  return state != nullptr && std::ranges::any_of(state->by_number, [](const auto& entry) {
+           return entry.second.unsettled() > 0;
+         });
+}
+
 std::vector<const Consumer*> DeliveryPath::consumers(std::optional<QueueId> queue) const {
   std::vector<const Consumer*> found;
   if (queue) {
@@ -365,25 +374,30 @@ void DeliveryPath::qos(const RequestContext& context, Session& session, const v1
   }
 }
 
-void DeliveryPath::unsubscribe(const ShardRoute& route, ConsumerId id, bool interrupted,
-                               std::optional<std::uint64_t> withheld_after) {
+void DeliveryPath::unsubscribe(const ShardRoute& route, ConsumerId id, v1::Unsubscribe terms) {
   v1::ConsumerCommand command;
   command.set_consumer(id.value);
-  if (withheld_after) command.mutable_unsubscribe()->set_withheld_after(*withheld_after);
-  command.mutable_unsubscribe()->set_requeue(true);
-  command.mutable_unsubscribe()->set_interrupted(interrupted);
+  terms.set_requeue(true);
+  *command.mutable_unsubscribe() = std::move(terms);
   routes_.send(route, std::move(command));
 }
 
-void DeliveryPath::unsubscribe_all(const Consumer& consumer, bool interrupted) {
+void DeliveryPath::unsubscribe_all(const Consumer& consumer, bool interrupted, bool in_order) {
   for (const Subscription& subscription : consumer.subscriptions) {
     if (subscription.state == Subscription::State::kWaiting) continue;
-    std::optional<std::uint64_t> withheld_after;
-    if (consumer.tags) {
-      const std::uint64_t written = consumer.tags->written_through(subscription.id);
-      withheld_after = std::max(written, subscription.base) - subscription.base;
+    const auto number_of = [&](std::uint64_t tag) {
+      return std::max(tag, subscription.base) - subscription.base;
+    };
+    v1::Unsubscribe terms;
+    terms.set_interrupted(interrupted);
+    if (consumer.tags)
+      terms.set_withheld_after(number_of(consumer.tags->written_through(subscription.id)));
+    if (in_order) {
+      terms.set_counted_through(consumer.tags
+                                    ? number_of(consumer.tags->oldest_tag(subscription.id))
+                                    : subscription.oldest_unsettled());
     }
-    unsubscribe(*subscription.route, subscription.id, interrupted, withheld_after);
+    unsubscribe(*subscription.route, subscription.id, std::move(terms));
   }
 }
 
@@ -392,14 +406,17 @@ void DeliveryPath::end_session(Session& session) {
   keys_.end_session(session.id());
   for (auto& left = consumers_.of(session.id()).by_number; !left.empty();) {
     Consumer& consumer = left.begin()->second;
-    unsubscribe_all(consumer, session.interrupted());
+    unsubscribe_all(consumer, session.interrupted(), session.closed_in_order());
     remove(consumer);
   }
   consumers_.end_session(session.id());
   flow_.end_session(session.id());
   if (const GetDeliveries* gets = gets_.find(session.id())) {
+    // The application has asked for each of these messages, so all of them count.
+    v1::Unsubscribe terms;
+    terms.set_interrupted(session.interrupted());
     for (const auto& [queue, subscription] : gets->subscriptions())
-      unsubscribe(*subscription.route, subscription.id, session.interrupted());
+      unsubscribe(*subscription.route, subscription.id, terms);
     gets_.end_session(session.id());
   }
 }

@@ -93,6 +93,8 @@ class DeliveryPath {
 
   std::size_t consumer_count() const { return consumers_.consumer_count(); }
   std::size_t consumer_count(const Session& session) const;
+  /// Returns true if the client holds deliveries that it has not settled.
+  bool has_unsettled(const Session& session) const;
   /// Returns the consumers of `queue`, or of all queues. The pointers are valid until the next
   /// event.
   std::vector<const Consumer*> consumers(std::optional<QueueId> queue) const;
@@ -135,10 +137,10 @@ class DeliveryPath {
   /// Tells a session whose dialect reports timeouts. AMQP then closes the delivery's channel.
   void on_timed_out(ConsumerId id, const v1::TimedOut& event);
 
-  /// Ends a subscription, and requeues its deliveries.
-  void unsubscribe(const ShardRoute& route, ConsumerId id, bool interrupted,
-                   std::optional<std::uint64_t> withheld_after = {});
-  void unsubscribe_all(const Consumer& consumer, bool interrupted = false);
+  /// Ends a subscription, and requeues its deliveries whatever `terms.requeue` says.
+  void unsubscribe(const ShardRoute& route, ConsumerId id, v1::Unsubscribe terms);
+  /// See Session for `interrupted` and `in_order`.
+  void unsubscribe_all(const Consumer& consumer, bool interrupted = false, bool in_order = false);
   void on_unsubscribed(ConsumerId id, const v1::QueueReply& status);
   void cancelled(ConsumerId id);
   /// Answers the Cancel request once no subscription of the consumer is still being cancelled.

@@ -42,6 +42,7 @@ SharedPrefetch::Batch slice(const SharedPrefetch::Batch& batch, std::uint32_t fi
   };
   copy(whole.redelivered(), part.mutable_redelivered());
   copy(whole.delivery_count(), part.mutable_delivery_count());
+  copy(whole.retry_count(), part.mutable_retry_count());
   copy(whole.offsets(), part.mutable_offsets());
   decltype(batch.keys) keys;
   copy(batch.keys, &keys);

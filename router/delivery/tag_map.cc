@@ -35,6 +35,14 @@ void TagMap::on_lost(ConsumerId subscription) {
   lost.lost_through = lost.written_through;
 }
 
+std::uint64_t TagMap::oldest_tag(ConsumerId subscription) const {
+  for (const auto& [last, run] : open_) {
+    if (run.tags.last <= progress_.at(run.subscription).lost_through) continue;
+    return run.subscription == subscription ? run.tags.first : 0;
+  }
+  return 0;
+}
+
 std::uint64_t TagMap::written_through(ConsumerId subscription) const {
   const auto found = progress_.find(subscription);
   return found == progress_.end() ? 0 : found->second.written_through;

@@ -41,6 +41,9 @@ class TagMap {
   /// Returns the client's tag for a subscription's unsettled delivery, or 0.
   std::uint64_t tag_of(ConsumerId subscription, std::uint64_t own_tag) const;
 
+  /// Returns the subscription's tag of the client's oldest unsettled delivery, or 0 if that belongs
+  /// to another subscription.
+  std::uint64_t oldest_tag(ConsumerId subscription) const;
   /// Returns the subscription's highest tag that was added, or 0.
   std::uint64_t written_through(ConsumerId subscription) const;
   std::uint64_t last_tag() const { return last_tag_; }

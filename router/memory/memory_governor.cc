@@ -97,6 +97,8 @@ void MemoryGovernor::review() {
   std::uint64_t shared = 0;
   std::vector<std::pair<Session*, std::uint64_t>> idle;
   std::vector<Session*> publishers;
+  std::vector<Session*> blocked;
+  std::uint64_t may_block = 0;
   std::vector<BulkWindow::Publisher> published;  // parallel to `publishers`
   sessions_.for_each_active([&](Session& session) {
     if (!session.open() || session.ended()) return;
@@ -107,6 +109,8 @@ void MemoryGovernor::review() {
     if (ledger.recent_bytes > 0 || ledger.unconfirmed() > 0) {
       ledger.report_throttle(ledger.current_limit(), time_.now);
       publishers.push_back(&session);
+      may_block += ledger.may_block ? 1 : 0;
+      if (ledger.is_blocked(time_.now)) blocked.push_back(&session);
       published.push_back({std::exchange(ledger.recent_bytes, 0), ledger.bulk_at});
     } else if (ledger.waiting_bytes == 0 && session.output().is_idle()) {
       idle.emplace_back(&session, bytes);
@@ -122,14 +126,20 @@ void MemoryGovernor::review() {
                          shares_.min_session_bytes(), shares_.max_session_bytes());
     if (other_bytes_ > shares_.lightweight_shedding_bytes()) shed_lightweight();
   }
+  // A window cannot be taken back when a disk fills up, and the input that waits behind it takes
+  // up to twice as much memory again. So keep it small for every publisher that could be blocked.
+  const std::uint64_t blocked_share =
+      std::min(budget_ / 8, left_after(budget_ / 4, limit_blocked(blocked))) / (may_block + 1);
   if (held_ > budget_) shed(held_ - budget_);
   // Windows close well before sessions are shed, and leave a share for the next publisher.
   const std::uint64_t share = left_after(budget_ - budget_ / 4, held_) / (publishers.size() + 1);
   bulk_window_.update(published, publishes_.take_feedback(), time_.now);
   if (bulk_window_.has_light_publisher()) publishes_.announce_light_publisher();
   for (std::size_t i = 0; i < publishers.size(); ++i) {
-    publishers[i]->ledger()->bulk_at = published[i].bulk_at;
-    send_window(*publishers[i], share, bulk_window_.of(published[i].bytes));
+    PublishLedger& ledger = *publishers[i]->ledger();
+    ledger.bulk_at = published[i].bulk_at;
+    send_window(*publishers[i], ledger.may_block ? std::min(share, blocked_share) : share,
+                bulk_window_.of(published[i].bytes));
   }
 }
 
@@ -161,6 +171,27 @@ void MemoryGovernor::shed(std::uint64_t excess) {
     if (bytes >= excess) return;
     excess -= bytes;
   }
+}
+
+std::uint64_t MemoryGovernor::limit_blocked(std::vector<Session*> blocked) {
+  std::ranges::sort(blocked, {}, [](const Session* session) {
+    return std::pair(session->ledger()->blocked_since(), session->id());
+  });
+  std::uint64_t room = std::min(max_sessions_, shares_.sessions()) / 2;
+  std::uint64_t total = 0;
+  for (Session* const session : blocked) {
+    const std::uint64_t bytes = own_bytes_of(*session);
+    if (room > 0 && total + bytes <= budget_ / 2) {
+      --room;
+      total += bytes;
+      continue;
+    }
+    close(*session, bytes,
+          "too many publishers are waiting for space at this router; free some space, or use "
+          "publisher confirms");
+    held_ -= bytes;
+  }
+  return total;
 }
 
 void MemoryGovernor::shed_lightweight() {

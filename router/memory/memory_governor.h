@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
+#include <vector>
 
 #include "common/process/logging.h"
 #include "router/base/memory_shares.h"
@@ -29,6 +30,8 @@ class MemoryGovernor {
         time_(time),
         log_(log) {}
 
+  /// Sets limits.max_sessions.
+  void set_max_sessions(std::uint64_t count) { max_sessions_ = count; }
   /// Records the measured memory use of the whole process.
   void on_measured(std::uint64_t bytes) { measured_ = bytes; }
   /// Counts bytes received from a client or node, and calls review() early under heavy traffic.
@@ -72,6 +75,9 @@ class MemoryGovernor {
   /// Closes the largest sessions until they have released `excess` bytes. If other sessions share
   /// their bodies, the next review finds the excess again.
   void shed(std::uint64_t excess);
+  /// Closes the newest of the publishers that wait for space, until the others have at most half of
+  /// the router's sessions and of their memory. Returns the memory of those that are left.
+  std::uint64_t limit_blocked(std::vector<Session*> blocked);
   /// Closes the newest of the lightweight sessions beyond MemoryShares::sessions(), to free the
   /// memory that no session reports, such as the buffers of TLS.
   void shed_lightweight();
@@ -85,6 +91,7 @@ class MemoryGovernor {
   Logger& log_;
   BulkWindow bulk_window_;
   std::uint64_t budget_ = shares_.max_session_bytes();
+  std::uint64_t max_sessions_ = UINT64_MAX;
   std::uint64_t held_ = 0;
   std::optional<std::uint64_t> measured_;
   std::uint64_t other_bytes_ = 0;  // the last measurement, without `held_`

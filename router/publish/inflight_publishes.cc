@@ -144,6 +144,16 @@ bool InflightPublishes::fails_fast(const Backlog& backlog) const {
          !backlog.is_urgent;
 }
 
+bool InflightPublishes::awaits_space(const Backlog& backlog, const PendingPublish& publish) const {
+  if (!publish.waits_for_space || !backlog.route->usable()) return false;
+  // The leader of a replicated shard also refuses publishes while too many followers are full.
+  return fails_fast(backlog) ||
+         (backlog.peer->was_full && backlog.peer->node->state.blocked_by() == v1::ALARM_DISK) ||
+         (backlog.paused && backlog.pause_cause.reason() == v1::THROTTLE_DISK_ALARM &&
+          !backlog.pause_cause.node().empty() &&
+          backlog.pause_cause.node() != backlog.route->node_id);
+}
+
 bool InflightPublishes::has_full_disk(ShardId shard) const {
   const auto backlog = backlogs_.find(backlog_key(shard, false));
   return backlog != backlogs_.end() && fails_fast(backlog->second);
@@ -168,6 +178,22 @@ bool InflightPublishes::has_pending_before(std::uint64_t mark, ShardId shard) co
          backlog->second.pending.begin()->first >> kKeyBits < mark;
 }
 
+bool InflightPublishes::has_pending_for(const PublishLedger& ledger, ShardId shard, QueueId queue,
+                                        std::uint64_t mark) const {
+  constexpr int kMaxExamined = 1000;
+  const auto backlog = backlogs_.find(backlog_key(shard, false));
+  if (backlog == backlogs_.end()) return false;
+  const Pending& pending = backlog->second.pending;
+  auto entry = std::make_reverse_iterator(pending.lower_bound(mark << kKeyBits));
+  for (int i = 0; i < kMaxExamined && entry != pending.rend(); ++i, ++entry) {
+    const PendingPublish& publish = *entry->second;
+    if (publish.ledger.get() == &ledger &&
+        std::ranges::count(publish.wire.targets(), queue.value, &v1::QueueTarget::queue_id) > 0)
+      return true;
+  }
+  return false;
+}
+
 BulkWindow::Feedback InflightPublishes::take_feedback() {
   BulkWindow::Feedback feedback{std::nullopt, std::exchange(beside_light_publisher_, false)};
   for (auto& [node, peer] : peers_) {
@@ -188,7 +214,7 @@ void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
   Backlog& backlog = backlog_of(publish->shard(), is_urgent);
   const std::uint64_t batch_id = next_number_++ << kKeyBits | backlog_key(backlog.shard, is_urgent);
   publish->wire.set_batch_id(batch_id);
-  if (fails_fast(backlog)) {
+  if (fails_fast(backlog) && !publish->waits_for_space) {
     report_throttle(backlog, *publish);
     reject(*publish, refusal(backlog, *publish));
     return;
@@ -206,6 +232,7 @@ void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
     if (expects_more && added.sent && added.count == 1 && !added.wire.skips_sync())
       backlog.peer->node->outbox.hold_until(time_.now + PipeliningDetector::kMaxGap);
   } else {
+    if (awaits_space(backlog, added)) ledger.report_blocked(time_.now);
     begin_waiting(backlog, added, unavailable_reason(backlog));
   }
 }
@@ -322,7 +349,8 @@ void InflightPublishes::on_refusal(Backlog& backlog, Pending::iterator found,
   } else if (temporary) {
     pause(backlog, confirm);
   }
-  if (temporary && !confirm.refused() && !found->second->ledger->closed()) {
+  const bool may_wait = !confirm.refused() || found->second->waits_for_space;
+  if (temporary && may_wait && !found->second->ledger->closed()) {
     keep_refused(backlog, *found->second);
   } else {
     const v1::Error reason = confirm.refused() ? with_full_disk(error, backlog.shard) : error;
@@ -421,6 +449,7 @@ void InflightPublishes::on_node_up(Node& node) {
   peer.window_bytes = node.hello.publish_window_bytes();
   peer.in_flight_bytes = 0;
   peer.blocked_reason = node.state.blocked_reason();
+  peer.was_full = node.state.refuses_publishes();
   for (auto& [key, backlog] : backlogs_) {
     if (backlog.peer != &peer) continue;
     if (peer.blocked_reason.empty() || backlog.is_urgent) {
@@ -487,6 +516,7 @@ void InflightPublishes::on_node_state(Node& node) {
   const bool was_blocked = !peer.blocked_reason.empty();
   const bool is_blocked = !node.state.blocked_reason().empty();
   peer.blocked_reason = node.state.blocked_reason();
+  peer.was_full = is_blocked && (peer.was_full || node.state.refuses_publishes());
   if (was_blocked == is_blocked && !is_blocked) return;
   if (was_blocked != is_blocked) {
     log_.warn(is_blocked ? "node_blocked" : "node_unblocked",
@@ -509,11 +539,8 @@ void InflightPublishes::on_node_state(Node& node) {
 }
 
 void InflightPublishes::became_unavailable(Backlog& backlog) {
-  if (fails_fast(backlog)) {
-    refuse_unsent(backlog, Duration::zero());
-  } else {
-    notify_waiting(backlog);
-  }
+  if (fails_fast(backlog)) refuse_unsent(backlog, Duration::zero());
+  notify_waiting(backlog);
 }
 
 void InflightPublishes::notify_waiting(Backlog& backlog) {
@@ -553,7 +580,7 @@ void InflightPublishes::forget(PublishLedger& ledger) {
 
 void InflightPublishes::refuse_unsent(Backlog& backlog, Duration waited) {
   for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
-    if (publish->second->sent) {
+    if (publish->second->sent || awaits_space(backlog, *publish->second)) {
       ++publish;
       continue;
     }
@@ -573,7 +600,9 @@ void InflightPublishes::on_tick() {
   for (auto& [key, backlog] : backlogs_) {
     if (backlog.paused) retry_if_due(backlog);
     if (backlog.route->paused()) notify_waiting(backlog);
-    if (backlog.unsent > 0 && !available(backlog)) refuse_unsent(backlog, timeout_);
+    // At a full disk, only the publishes that wait for space are left.
+    if (backlog.unsent > 0 && !available(backlog) && !fails_fast(backlog))
+      refuse_unsent(backlog, timeout_);
   }
   for (auto& [node, peer] : peers_) pump(peer);
   if (time_.now < next_report_) return;
@@ -581,7 +610,12 @@ void InflightPublishes::on_tick() {
   for (const auto& [key, backlog] : backlogs_) {
     if (backlog.unsent == 0) continue;
     for (const auto& [batch_id, publish] : backlog.pending) {
-      if (!publish->sent) report_throttle(backlog, *publish);
+      if (publish->sent) continue;
+      report_throttle(backlog, *publish);
+      if (!awaits_space(backlog, *publish)) continue;
+      publish->ledger->report_blocked(time_.now);
+      publish->waiting_since = time_.now;  // a timeout starts only when this wait has ended
+      publish->header_window.reset();      // which the virtual host's other publishes need
     }
   }
 }

@@ -77,6 +77,10 @@ class InflightPublishes {
   /// pending.
   std::uint64_t mark() const { return next_number_; }
   bool has_pending_before(std::uint64_t mark, ShardId shard) const;
+  /// Like has_pending_before(), but only for one session's publishes to one queue. Examines only
+  /// the newest publishes of a long backlog.
+  bool has_pending_for(const PublishLedger& ledger, ShardId shard, QueueId queue,
+                       std::uint64_t mark) const;
   /// Returns the measurements for BulkWindow from the confirms received since the last call.
   BulkWindow::Feedback take_feedback();
   /// Sets ShardPublish.has_light_publisher in the next publish to each node. The node passes it on
@@ -125,6 +129,8 @@ class InflightPublishes {
     // When the bytes sent so far would have been sent at the node's publish limit.
     TimePoint paced_until{};
     std::string blocked_reason;
+    /// True from a full disk until the node accepts publishes again. It first reclaims its garbage.
+    bool was_full = false;
     std::deque<Backlog*> runnable;
   };
   using Pending = std::map<std::uint64_t, std::unique_ptr<PendingPublish>>;
@@ -138,6 +144,9 @@ class InflightPublishes {
   /// Returns true if the shard's publishes should be rejected instead of waiting, because its node
   /// is blocked by a long-term condition such as a full disk.
   bool fails_fast(const Backlog& backlog) const;
+  /// Returns true if the publish waits without a timeout, because a disk is full. See
+  /// PublishOptions::waits_for_space.
+  bool awaits_space(const Backlog& backlog, const PendingPublish& publish) const;
   bool has_room(const Peer& peer, std::uint64_t cost) const;
   void send(Backlog& backlog, PendingPublish& publish);
   void run(Backlog& backlog);

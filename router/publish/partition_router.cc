@@ -80,6 +80,7 @@ std::unique_ptr<PendingPublish> make_part(const PartitionedPublish& whole,
       sizeof(PendingPublish) + wire.batch().size() + (part->positions.empty() ? 0 : part->cost);
   part->ledger = original.ledger;
   part->received_at = original.received_at;
+  part->waits_for_space = original.waits_for_space;
   return part;
 }
 

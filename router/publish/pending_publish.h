@@ -71,6 +71,8 @@ struct PendingPublish {
   TimePoint received_at{};
   /// The time when the publish first found its shard down or blocked.
   TimePoint waiting_since{};
+  /// See PublishOptions.
+  bool waits_for_space = false;
   /// True while the publish is in flight on the current connection.
   bool sent = false;
   /// True if an earlier attempt was interrupted. The node may have stored the messages.

@@ -140,6 +140,7 @@ PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_b
       sessions_(sessions),
       time_(time),
       audit_(audit),
+      log_(log),
       partitions_(catalog, routes, shard_timeout, time, *this, log) {}
 
 PublishLedger::Options PublishPath::ledger_options(const Session::Identity& identity) const {
@@ -169,7 +170,7 @@ std::optional<v1::Error> PublishPath::check_header(const Session& session,
 }
 
 void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies,
-                             bool skips_sync, std::vector<bool> retained_copies) {
+                             PublishOptions options) {
   const std::size_t body_bytes = bodies.size();
   auto batch = MessageBatch::parse(SharedBytes::from(std::move(*publish.mutable_batch())),
                                    std::move(bodies));
@@ -186,14 +187,15 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   if (!admitted) return session.close(admitted);
   counts_.received += count;
   shards().count_client_publishes(count);
+  session.ledger()->may_block |= options.waits_for_space;
 
-  Received received{*std::move(batch), publish.first_seq(), publish.settled_below(), time_,
-                    skips_sync};
-  if (retained_copies.empty() && !order_.holds(session.id()))
+  Received received{*std::move(batch),  publish.first_seq(),    publish.settled_below(), time_,
+                    options.skips_sync, options.waits_for_space};
+  if (options.retained_copies.empty() && !order_.holds(session.id()))
     return route_batch(session, std::move(received), /*released=*/false);
   const std::uint64_t bytes = received.batch->serialized().size();
   session.ledger()->hold(bytes, kPendingPublishBytes + bytes);
-  if (auto copies = order_.add(session, std::move(received), std::move(retained_copies)))
+  if (auto copies = order_.add(session, std::move(received), std::move(options.retained_copies)))
     route_batch(session, *std::move(copies), /*released=*/false);
 }
 
@@ -212,30 +214,120 @@ bool PublishPath::awaits_catalog(const Received& received) const {
          time_.now < received.time.now + std::chrono::milliseconds(shard_timeout_ms_);
 }
 
-void PublishPath::hold(Session& session, Received received) {
-  std::deque<Received>& held = held_[session.id()];
-  if (held.empty()) {
-    on_waiting(session.id(), kCatalogShard, "the router cannot reach the catalog leader");
-  }
+bool PublishPath::awaits_space(const Session& session, const Held& held) const {
+  if (!held.full_since ||
+      time_.now >= *held.full_since + std::chrono::milliseconds(shard_timeout_ms_))
+    return false;
+  const std::string& vhost = session.identity().vhost;
+  return usage_.refusal(vhost) != nullptr ||
+         (held.needed_bytes > 0 && !usage_.check_copies(vhost, held.needed_bytes));
+}
+
+PublishPath::Held& PublishPath::hold(Session& session, const Received& received,
+                                     const std::string& reason) {
+  const auto [entry, is_new] = held_.try_emplace(session.id());
+  if (is_new) on_waiting(session.id(), kCatalogShard, reason);
   const std::uint64_t bytes = received.batch->serialized().size();
   session.ledger()->hold(bytes, kPendingPublishBytes + bytes);
-  held.push_back(std::move(received));
+  return entry->second;
+}
+
+void PublishPath::hold_behind(Session& session, Received received) {
+  Held& held = hold(session, received, "the router cannot reach the catalog leader");
+  held.batches.push_back(std::move(received));
+}
+
+bool PublishPath::hold_over_quota(Incoming& incoming) {
+  const MessageBatch& batch = *incoming.batch;
+  const auto refusal_at = [&](std::uint32_t message) -> const Status& {
+    const auto copies = incoming.over_quota.find(message);
+    return copies != incoming.over_quota.end() ? copies->second
+                                               : incoming.header_of(message).route->status;
+  };
+  std::uint32_t first = 0;
+  bool has_progress = false;
+  for (; first < batch.count(); ++first) {
+    if (!incoming.received.includes(first)) continue;
+    const Cause* const cause = refusal_at(first).cause();
+    if (cause != nullptr && cause->reason() == Cause::VHOST_FULL) break;
+    has_progress = true;
+  }
+  const auto earlier = held_.find(incoming.session.id());
+  if (earlier != held_.end()) {
+    std::optional<TimePoint>& since = earlier->second.full_since;
+    if (has_progress) since.reset();
+    if (since && time_.now >= *since + std::chrono::milliseconds(shard_timeout_ms_)) {
+      if (first < batch.count())
+        log_dropped(incoming.session, batch.count() - first, refusal_at(first));
+      return true;
+    }
+  }
+  if (first == batch.count()) return true;
+
+  Received rest = incoming.received;
+  std::vector<bool>& sent = incoming.received.selected;
+  sent.resize(batch.count(), true);
+  rest.selected = sent;
+  std::fill(sent.begin() + first, sent.end(), false);
+  std::fill_n(rest.selected.begin(), first, false);
+  Held& held = hold(incoming.session, rest, refusal_at(first).message());
+  held.batches.push_front(std::move(rest));  // any other batch there is a later one
+  held.full_since = held.full_since.value_or(time_.now);
+  held.needed_bytes = incoming.over_quota.contains(first) ? copies_bytes(incoming, first) : 0;
+  return has_progress;
+}
+
+void PublishPath::log_dropped(const Session& session, std::uint64_t count,
+                              const Status& reason) const {
+  log_.warn("blocked_publishes_dropped", {{"client", session.identity().client_name},
+                                          {"address", session.identity().address},
+                                          {"messages", count},
+                                          {"reason", reason.message()}});
 }
 
 void PublishPath::release_held() {
-  for (auto& [id, held] : held_) {
+  // Freed space goes to the session that has waited longest, so that none starves.
+  std::vector<std::pair<std::optional<TimePoint>, SessionId>> order;
+  for (const auto& [id, held] : held_) order.emplace_back(held.full_since, id);
+  std::ranges::sort(order);
+  for (const auto& [since, id] : order) {
+    Held& held = held_.at(id);
     Session& session = *sessions_.find(id);
-    if (awaits_catalog(held.front()))
-      session.ledger()->report_throttle(v1::THROTTLE_CATALOG_UNAVAILABLE, time_.now);
-    if (scheduler_.is_waiting(session)) continue;  // later batches must not come first
-    for (; !held.empty() && !session.ended() && !awaits_catalog(held.front()); held.pop_front()) {
-      const std::uint64_t bytes = held.front().batch->serialized().size();
-      session.ledger()->release(bytes, kPendingPublishBytes + bytes);
-      if (held.size() == 1) on_resumed(session.id(), kCatalogShard);
-      route_batch(session, held.front(), /*released=*/true);
+    PublishLedger& ledger = *session.ledger();
+    // A batch that waits for its turn may be held again, and later ones must not overtake it.
+    while (!held.batches.empty() && !session.ended() && !scheduler_.is_waiting(session) &&
+           !awaits_catalog(held.batches.front()) && !awaits_space(session, held)) {
+      Received received = std::move(held.batches.front());
+      held.batches.pop_front();
+      const std::uint64_t bytes = received.batch->serialized().size();
+      ledger.release(bytes, kPendingPublishBytes + bytes);
+      route_batch(session, std::move(received), /*released=*/true);
     }
+    if (held.batches.empty()) continue;
+    if (awaits_catalog(held.batches.front()))
+      ledger.report_throttle(v1::THROTTLE_CATALOG_UNAVAILABLE, time_.now);
+    if (!awaits_space(session, held)) continue;
+    ledger.report_throttle(v1::THROTTLE_VHOST_QUOTA, time_.now);
+    ledger.report_blocked(time_.now);
   }
-  std::erase_if(held_, [](const auto& session) { return session.second.empty(); });
+  std::erase_if(held_, [this](const auto& entry) {
+    // Keep the time of the wait for a batch that is still being routed.
+    if (!entry.second.batches.empty() || scheduler_.is_waiting(*sessions_.find(entry.first)))
+      return false;
+    on_resumed(entry.first, kCatalogShard);
+    return true;
+  });
+}
+
+bool PublishPath::is_publishing(const Session& session, const v1::QueueDefinition& queue,
+                                std::uint64_t mark) const {
+  const PublishLedger& ledger = *session.ledger();
+  if (ledger.pending == 0) return false;
+  const auto is_pending = [&](const auto& part) {
+    return shards().has_pending_for(ledger, ShardId(static_cast<std::uint16_t>(part.shard())),
+                                    QueueId(part.id()), mark);
+  };
+  return is_pending(queue) || std::ranges::any_of(queue.partitions(), is_pending);
 }
 
 void PublishPath::route_batch(Session& session, Received received, bool released) {
@@ -271,8 +363,10 @@ Step PublishPath::advance(Incoming& incoming) {
 }
 
 PublishPath::Phase PublishPath::begin_batch(Incoming& incoming) {
-  if (!incoming.released && held_.contains(incoming.session.id())) {
-    hold(incoming.session, std::move(incoming.received));  // it must not overtake a held batch
+  const auto held = held_.find(incoming.session.id());
+  if (!incoming.released && held != held_.end() && !held->second.batches.empty()) {
+    // It must not overtake a held batch.
+    hold_behind(incoming.session, std::move(incoming.received));
     return Phase::kDone;
   }
   if (scheduler_.budget().exhausted()) return Phase::kNew;
@@ -293,13 +387,16 @@ PublishPath::Phase PublishPath::find_routes(Incoming& incoming) {
   if (read_headers(incoming) == Step::kRetryLater)
     return session.ended() ? Phase::kDone : Phase::kRouting;
   if (incoming.needs_current_catalog && incoming.may_hold) {
-    hold(session, std::move(incoming.received));
+    hold_behind(session, std::move(incoming.received));
     return Phase::kDone;
   }
   if (!rewrite_batch(incoming)) return Phase::kDone;
   scheduler_.budget().spend(incoming.batch->count());
   if (incoming.route_bytes <= max_fan_out_bytes_) {
-    if (usage_.is_limited(session.identity().vhost)) apply_quota(incoming);
+    if (usage_.is_limited(session.identity().vhost)) {
+      apply_quota(incoming);
+      if (incoming.received.waits_for_space && !hold_over_quota(incoming)) return Phase::kDone;
+    }
     incoming.is_paced = multiplies_headers(incoming);
     incoming.uniform = is_uniform(incoming);
   }
@@ -311,6 +408,12 @@ PublishPath::Phase PublishPath::find_routes(Incoming& incoming) {
   return Phase::kDone;
 }
 
+std::uint64_t PublishPath::copies_bytes(const Incoming& incoming, std::uint32_t message) {
+  const MessageBatch& batch = *incoming.batch;
+  return incoming.header_of(message).target_count() *
+         (batch.body_size(message) + batch.overhead_per_message());
+}
+
 void PublishPath::apply_quota(Incoming& incoming) {
   const std::string& vhost = incoming.session.identity().vhost;
   const MessageBatch& batch = *incoming.batch;
@@ -318,7 +421,7 @@ void PublishPath::apply_quota(Incoming& incoming) {
   for (std::uint32_t i = 0; i < batch.count(); ++i) {
     if (!incoming.received.includes(i)) continue;
     const std::size_t copies = incoming.header_of(i).target_count();
-    const std::uint64_t bytes = copies * (batch.body_size(i) + batch.overhead_per_message());
+    const std::uint64_t bytes = copies_bytes(incoming, i);
     if (Status fits = copies > 1 ? usage_.check_copies(vhost, bytes, accepted) : Status(); !fits) {
       incoming.over_quota.emplace(i, std::move(fits));
     } else {
@@ -572,6 +675,8 @@ void PublishPath::report_routes(const Incoming& incoming) {
   traces_.examine(session.identity().vhost, *incoming.batch, 0, count, {},
                   [&](TraceTable::Entry& trace, std::uint32_t index, v1::TraceEvent& event) {
                     const Header& header = incoming.header_of(index);
+                    if (incoming.received.waits_for_space && !incoming.received.includes(index))
+                      return;
                     // An MQTT session uses the default exchange only for the internal queues. The
                     // exchange of an unused header is empty too.
                     if (header.exchange.empty() && session.dialect().uses_internal_queues) return;
@@ -836,6 +941,7 @@ void PublishPath::submit(Incoming& incoming, Part whole) {
   publish->required_index = part.required_index;
   publish->ledger = ledger;
   publish->received_at = time_.now;
+  publish->waits_for_space = incoming.received.waits_for_space;
   publish->cost = publish->bodies.size() + kMessageCost * publish->count;
   publish->held_bytes = wire.batch().size() + part.positions.size() * sizeof(part.positions[0]);
   publish->overhead_bytes = kPendingPublishBytes + publish->held_bytes;
@@ -1033,6 +1139,9 @@ void PublishPath::flush(Session& session) {
 }
 
 void PublishPath::end_session(Session& session) {
+  if (const PublishLedger& ledger = *session.ledger();
+      ledger.is_blocked(time_.now) && ledger.unconfirmed() > 0)
+    log_dropped(session, ledger.unconfirmed(), session.end_reason());
   held_.erase(session.id());
   stats_.end_session(session);
   session.ledger()->close();

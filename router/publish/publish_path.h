@@ -50,13 +50,16 @@ class PublishPath final : private InflightPublishes::Listener {
                                         const v1::MessageHeader& header) const;
   /// Writes a rejection to the audit log if a permission, a quota or a precondition caused it.
   void audit_rejection(const Session& session, const v1::Error& error) const;
-  /// Handles a Publish frame. Closes the session on a protocol violation. For `skips_sync`, see
-  /// v1::ShardPublish. `retained_copies` is empty, or marks each message that is the retained copy
-  /// of another one. See RetainedOrder.
-  void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies, bool skips_sync,
-                  std::vector<bool> retained_copies);
-  /// Routes the batches that have waited for a current catalog, or rejects them after a timeout.
+  /// Handles a Publish frame. Closes the session on a protocol violation.
+  void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies,
+                  PublishOptions options);
+  /// Routes the batches that have waited for a current catalog or for space in their virtual host,
+  /// or rejects them after a timeout.
   void release_held();
+  /// Returns true if the session has a publish to the queue that is not stored yet, and that was
+  /// submitted before shards() returned `mark`.
+  bool is_publishing(const Session& session, const v1::QueueDefinition& queue,
+                     std::uint64_t mark) const;
   RoutingScheduler& scheduler() { return scheduler_; }
   const VhostUsage& usage() const { return usage_; }
   PublishStats& stats() { return stats_; }
@@ -132,7 +135,7 @@ class PublishPath final : private InflightPublishes::Listener {
   struct Incoming {
     Session& session;
     Received received;
-    /// True if the batch has already waited for a current catalog.
+    /// True if the batch has already been held.
     bool released = false;
     Phase phase = Phase::kNew;
     /// The batch with its changed headers.
@@ -173,6 +176,14 @@ class PublishPath final : private InflightPublishes::Listener {
       return headers[batch->header_number(message)];
     }
   };
+  /// The batches of one session that wait before they are routed, in publish order.
+  struct Held {
+    std::deque<Received> batches;
+    /// Set if the first batch waits for space in the virtual host, to when it last made progress.
+    std::optional<TimePoint> full_since;
+    /// The size of the copies of its first message, if there are several.
+    std::uint64_t needed_bytes = 0;
+  };
   struct Notice {
     SessionId session;
     ShardId shard;
@@ -187,7 +198,18 @@ class PublishPath final : private InflightPublishes::Listener {
 
   /// Returns true if `received` would have to wait before it is routed through an exchange.
   bool awaits_catalog(const Received& received) const;
-  void hold(Session& session, Received received);
+  /// Returns true if the first of the session's held batches must go on waiting for space.
+  bool awaits_space(const Session& session, const Held& held) const;
+  /// Returns the session's held batches, to which the caller must add `received`. Reports `reason`
+  /// to the client if they are the first.
+  Held& hold(Session& session, const Received& received, const std::string& reason);
+  /// Holds a batch after the others. If there are none, it waits for the catalog.
+  void hold_behind(Session& session, Received received);
+  /// Holds the messages from the first one on for which the virtual host has no space. Returns
+  /// false if no message is left to submit.
+  bool hold_over_quota(Incoming& incoming);
+  /// Logs the loss of messages that have waited for space. Their client may never report it.
+  void log_dropped(const Session& session, std::uint64_t count, const Status& reason) const;
   /// Routes the batches that need not wait for retained copies any longer.
   void release_ordered();
   /// Routes the batch now, or else in its turn.
@@ -219,6 +241,8 @@ class PublishPath final : private InflightPublishes::Listener {
   static bool rewrite_batch(Incoming& incoming);
   /// Edits parsed_header_ for storage. Returns true if it changed.
   bool rewrite_header(Session& session, Header& header);
+  /// Returns the bytes that a message takes in all its queues together.
+  static std::uint64_t copies_bytes(const Incoming& incoming, std::uint32_t message);
   /// Fills in `over_quota` and `quota`.
   void apply_quota(Incoming& incoming);
   /// Returns true if the batch's headers are large, and some go to several queues.
@@ -257,6 +281,7 @@ class PublishPath final : private InflightPublishes::Listener {
   SessionTable& sessions_;
   const LoopTime& time_;
   AuditLog& audit_;
+  Logger& log_;
   PartitionRouter partitions_;
   RoutingScheduler scheduler_;
   RetainedOrder order_{time_};
@@ -269,7 +294,7 @@ class PublishPath final : private InflightPublishes::Listener {
   v1::MessageHeader parsed_header_;  // reused to avoid allocations
   std::vector<std::shared_ptr<PublishLedger>> ledgers_to_flush_;
   std::vector<Notice> notices_;
-  std::map<SessionId, std::deque<Received>> held_;  // in publish order
+  std::map<SessionId, Held> held_;
 };
 
 }  // namespace segue::router

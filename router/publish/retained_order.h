@@ -15,6 +15,17 @@
 
 namespace segue::router {
 
+/// How a protocol on TCP wants a batch to be published. The defaults are those of the native one.
+struct PublishOptions {
+  /// See v1::ShardPublish.
+  bool skips_sync = false;
+  /// True if the client does not learn the outcome, and so could not repeat a rejected message. The
+  /// batch then waits for as long as a disk is full, and for a while if its virtual host is full.
+  bool waits_for_space = false;
+  /// Is empty, or marks each message that is the retained copy of another one. See RetainedOrder.
+  std::vector<bool> retained_copies = {};
+};
+
 /// A batch that has been admitted, but not routed.
 struct ReceivedBatch {
   MessageBatchPtr batch;
@@ -22,6 +33,7 @@ struct ReceivedBatch {
   std::uint64_t settled_below;
   LoopTime time;
   bool skips_sync;
+  bool waits_for_space = false;
   /// If not empty, only the marked messages are routed now, and the others at another time.
   std::vector<bool> selected = {};
   /// If set, each publish that is made from the batch keeps a reference until it has its outcome.

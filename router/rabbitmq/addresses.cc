@@ -11,21 +11,7 @@ namespace segue::router::rabbitmq {
 
 namespace {
 
-/// The prefixes of version 1, and the addresses that replace them.
-constexpr std::pair<std::string_view, std::string_view> kOldPrefixes[] = {
-    {"/exchange/", "/exchanges/EXCHANGE/KEY as a target, or bind a queue and use /queues/QUEUE"},
-    {"/topic/", "/exchanges/amq.topic/KEY as a target, or bind a queue and use /queues/QUEUE"},
-    {"/amq/queue/", "/queues/QUEUE"},
-    {"/queue", "/queues/QUEUE, and declare the queue first"},
-};
-
 Status bad_address(std::string_view address) {
-  for (const auto& [prefix, advice] : kOldPrefixes) {
-    if (!address.starts_with(prefix) || address.starts_with("/queues")) continue;
-    return Status(Code::kPreconditionFailed,
-                  fmt::format("the address {} has the deprecated format v1; use {}",
-                              in_quotes(address), advice));
-  }
   return Status(
       Code::kPreconditionFailed,
       fmt::format("the address {} is invalid; use /queues/QUEUE, /exchanges/EXCHANGE or "
@@ -39,6 +25,38 @@ bool read_name(std::string_view encoded, std::string& name) {
   if (!decoded || encoded.find('/') != std::string_view::npos) return false;
   name = *std::move(decoded);
   return name.size() <= kMaxShortString;
+}
+
+/// Decodes a part of an address of version 1, in which only a slash is escaped.
+bool read_old_name(std::string_view encoded, std::string& name) {
+  constexpr std::string_view kSlash = "%2F";
+  if (encoded.size() > kSlash.size() * kMaxShortString || encoded.find('/') != encoded.npos)
+    return false;
+  name = encoded;
+  for (std::size_t at = name.find(kSlash); at != name.npos; at = name.find(kSlash, at))
+    name.replace(at, kSlash.size(), "/");
+  return name.size() <= kMaxShortString && is_utf8(name);
+}
+
+/// Parses the forms of version 1 that name their queue, or their exchange and key.
+bool read_old_address(std::string_view address, Address& parsed) {
+  const auto take = [&](std::string_view prefix) {
+    const bool found = address.starts_with(prefix);
+    if (found) address.remove_prefix(prefix.size());
+    return found;
+  };
+  if (take("/topic/")) {
+    parsed.exchange = "amq.topic";
+  } else if (take("/exchange/")) {
+    const std::size_t slash = address.find('/');
+    if (slash == address.npos || !read_old_name(address.substr(0, slash), parsed.exchange))
+      return false;
+    if (parsed.exchange == "amq.default") parsed.exchange.clear();
+    address.remove_prefix(slash + 1);
+  } else if (!take("/amq/queue/") && !take("/queue/")) {
+    return false;
+  }
+  return read_old_name(address, parsed.routing_key) && !(parsed.is_queue() && address.empty());
 }
 
 }  // namespace
@@ -59,6 +77,8 @@ Result<Address> parse_address(std::string_view address) {
   } else if (!address.empty() && !address.starts_with('/')) {
     parsed.routing_key = address;
     valid = address.size() <= kMaxShortString && is_utf8(address);
+  } else {
+    valid = read_old_address(address, parsed);
   }
   if (!valid) return bad_address(address);
   return parsed;

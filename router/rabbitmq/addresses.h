@@ -17,8 +17,9 @@ struct Address {
   bool is_queue() const { return exchange.empty(); }
 };
 
-/// Parses `/queues/Q`, `/exchanges/X`, `/exchanges/X/KEY`, or a queue's bare name. Returns
-/// PRECONDITION_FAILED for anything else, with a text that names the right form.
+/// Parses `/queues/Q`, `/exchanges/X`, `/exchanges/X/KEY`, or a queue's bare name. Also accepts
+/// `/queue/Q`, `/amq/queue/Q`, `/exchange/X/KEY` and `/topic/KEY` of version 1, but declares
+/// nothing. Returns PRECONDITION_FAILED for anything else, with a text that names the right form.
 Result<Address> parse_address(std::string_view address);
 std::string queue_address(std::string_view queue);
 

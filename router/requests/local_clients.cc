@@ -145,6 +145,7 @@ v1::ListSessionsOk LocalClients::list_sessions(const v1::RouterQuery& query) con
     }
     v1::SessionDescription& description = *page.add_sessions() = describe(*session);
     description.set_mechanism(session->identity().mechanism);
+    description.set_container_id(session->identity().container_id);
     if (!request.mqtt_client().empty()) {
       session->output().describe_mqtt(*description.mutable_mqtt());
     } else if (request.with_channels()) {

@@ -191,10 +191,4 @@ void QueueRequests::consume(const RequestContext& context, Session& session,
   deliveries_.consume(context, session, request, **queue);
 }
 
-void QueueRequests::get(const RequestContext& context, const v1::Get& request) {
-  const auto queue = lookup_.usable(context, request.queue());
-  if (!queue) return context.fail(queue.status(), request.queue());
-  deliveries_.gets().get(context, **queue, request.no_ack());
-}
-
 }  // namespace segue::router

@@ -8,7 +8,7 @@
 
 namespace segue::router {
 
-/// Handles requests for a single queue. Passes Consume and Get to DeliveryPath, and forwards the
+/// Handles requests for a single queue. Passes Consume to DeliveryPath, and forwards the
 /// others to the queue's node. Not thread-safe.
 class QueueRequests {
  public:
@@ -28,7 +28,6 @@ class QueueRequests {
   /// `name` differs from the request's queue only for direct reply-to.
   void consume(const RequestContext& context, Session& session, const v1::Consume& request,
                const std::string& name);
-  void get(const RequestContext& context, const v1::Get& request);
 
  private:
   /// Fills in the reply to the client from the node's successful answer.

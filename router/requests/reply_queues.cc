@@ -8,7 +8,7 @@ void ReplyQueues::consume(const RequestContext& context, Session& session, v1::C
   if (!request.no_ack()) {
     return context.fail(
         Code::kPreconditionFailed, request.queue(),
-        fmt::format("direct replies cannot be acknowledged; consume from {} with no_ack",
+        fmt::format("reply consumer cannot acknowledge; consume from {} with no_ack",
                     in_quotes(request.queue())));
   }
   Session::ReplyQueue& queue = session.reply_queue();

@@ -109,7 +109,7 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
     case v1::Request::kQos:
       return handlers_.delivery.qos(context, session, request.qos());
     case v1::Request::kGet:
-      return handlers_.queues.get(context, request.get());
+      return handlers_.gets.get(context, session, request.get());
     case v1::Request::kListQueues:
       return handlers_.lists.queues(context, request.list_queues());
     case v1::Request::kListAttention:

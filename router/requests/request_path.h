@@ -10,6 +10,7 @@
 #include "router/monitoring/route_explainer.h"
 #include "router/monitoring/trace_requests.h"
 #include "router/requests/cluster_requests.h"
+#include "router/requests/get_requests.h"
 #include "router/requests/list_requests.h"
 #include "router/requests/queue_requests.h"
 #include "router/requests/reply_queues.h"
@@ -26,6 +27,7 @@ class RequestPath {
   struct Handlers {
     TopologyRequests& topology;
     QueueRequests& queues;
+    GetRequests& gets;
     DeliveryPath& delivery;
     ListRequests& lists;
     ClusterRequests& cluster;

@@ -100,6 +100,16 @@ class PublishLedger {
   /// Returns the reason that the ledger's own counters show at this moment.
   v1::ThrottleReason current_limit() const;
 
+  /// Records that a publish waits for space on a disk or in the virtual host. A lasting wait must
+  /// be reported several times per second.
+  void report_blocked(TimePoint now) {
+    if (!is_blocked(now)) blocked_since_ = now;
+    blocked_until_ = now + std::chrono::seconds(1);
+  }
+  bool is_blocked(TimePoint now) const { return now < blocked_until_; }
+  /// Requires is_blocked().
+  TimePoint blocked_since() const { return blocked_since_; }
+
   /// Returns the memory used by the unconfirmed publishes.
   std::uint64_t held_bytes() const {
     return options_.credit_bytes + published_bytes_ - granted_bytes_ + overhead_held_ -
@@ -118,6 +128,8 @@ class PublishLedger {
   /// The bytes that the session has published, including kMessageCost per message, since
   /// MemoryGovernor last reset this counter.
   std::uint64_t recent_bytes = 0;
+  /// True once the session has sent a publish that would wait for space.
+  bool may_block = false;
   /// The limit that determines the size of the publish window.
   v1::ThrottleReason window_reason = v1::THROTTLE_UNCONFIRMED_LIMIT;
   /// When the session last published in bulk. See BulkWindow.
@@ -153,6 +165,8 @@ class PublishLedger {
   v1::Durability durability_ = v1::DURABILITY_UNSPECIFIED;
   v1::Throttle throttle_;
   TimePoint throttled_until_{};
+  TimePoint blocked_since_{};
+  TimePoint blocked_until_{};
 };
 
 }  // namespace segue::router

@@ -37,6 +37,11 @@ class RequestContext {
   /// See Session::fence().
   const v1::Fence* fence() const { return fence_.get(); }
 
+  /// Returns a copy whose reply goes to `send_reply` instead.
+  RequestContext with_reply(SendReply send_reply) const {
+    return {session_, vhost_, provisional_login_, fence_, std::move(send_reply)};
+  }
+
   void reply(v1::Reply reply, const SharedBytes* body = nullptr) const { send_reply_(reply, body); }
   void done() const { reply({}); }
   void fail(const v1::Error& error) const {

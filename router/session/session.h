@@ -50,6 +50,7 @@ class Session {
     std::string mechanism = {};
     SocketEnds ends = {};
     std::string protocol_version = {};
+    std::string container_id = {};
     /// See Principal.
     std::string client_id = {};
     std::string login = {};
@@ -163,6 +164,10 @@ class Session {
   /// counts neither as a failed delivery nor as a consumer leaving an auto-delete queue.
   void set_interrupted() { interrupted_ = true; }
   bool interrupted() const { return interrupted_; }
+  /// Records that the client has asked for the end of the session, without reporting an error. That
+  /// counts as a failed delivery only for each consumer's oldest unsettled message.
+  void set_closed_in_order() { closed_in_order_ = true; }
+  bool closed_in_order() const { return closed_in_order_; }
   bool ended() const { return ended_; }
   const Status& end_reason() const { return end_reason_; }
   /// Sends a frame, such as the final confirms, although the session has ended. Does nothing after
@@ -201,6 +206,7 @@ class Session {
   bool logged_ = false;
   bool ended_ = false;
   bool interrupted_ = false;
+  bool closed_in_order_ = false;
   bool notify_client_ = false;
   Status end_reason_;
 };

@@ -32,6 +32,10 @@ class DeliveredBatch {
     const auto index = static_cast<int>(message);
     return index < flags_.delivery_count_size() ? flags_.delivery_count(index) : 0;
   }
+  std::uint32_t retry_count(std::uint32_t message) const {
+    const auto index = static_cast<int>(message);
+    return index < flags_.retry_count_size() ? flags_.retry_count(index) : 0;
+  }
   std::optional<std::uint64_t> offset(std::uint32_t message) const {
     const auto index = static_cast<int>(message);
     return index < flags_.offsets_size() ? std::optional(flags_.offsets(index)) : std::nullopt;

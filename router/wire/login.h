@@ -20,6 +20,7 @@ struct Login {
   std::string client_name = {};
   std::string client_properties = {};
   std::string client_id = {};
+  std::string container_id = {};
 };
 
 }  // namespace segue::router

@@ -27,10 +27,14 @@ bool PublishBatches::fits(std::uint64_t bytes) const {
 }
 
 void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::string_view header,
-                         BodyView body, bool needs_sync) {
+                         BodyView body, bool needs_sync, bool waits_for_space) {
   const std::uint64_t bytes = kMessageCost + header.size() + body.size();
   const bool is_large = body.size() >= kMinSharedBytes;
-  if (is_large || !open_large_body_.empty() || !fits(bytes)) flush();
+  if (is_large || !open_large_body_.empty() || !fits(bytes) ||
+      waits_for_space != open_waits_for_space_)
+    flush();
+  open_waits_for_space_ = waits_for_space;
+  if (waits_for_space) last_waiting_seq_ = next_seq_;
   if (open_run_.unanswered > 0 && open_run_.channel != channel) {
     runs_.emplace_hint(runs_.end(), next_seq_ - 1, std::exchange(open_run_, {}));
   }
@@ -60,9 +64,10 @@ void PublishBatches::close_batch() {
   runs_.emplace_hint(runs_.end(), next_seq_ - 1, std::exchange(open_run_, {}));
   Batch& batch = waiting_.emplace_back();
   batch.count = open_.count();
-  batch.needs_sync = std::exchange(open_needs_sync_, false);
-  batch.retained_copies = std::exchange(open_copies_, {});
-  if (!batch.retained_copies.empty()) batch.retained_copies.resize(batch.count);
+  if (!open_copies_.empty()) open_copies_.resize(batch.count);
+  batch.options = {.skips_sync = !std::exchange(open_needs_sync_, false),
+                   .waits_for_space = open_waits_for_space_,
+                   .retained_copies = std::exchange(open_copies_, {})};
   batch.publish.set_first_seq(next_seq_ - batch.count);
   // Release the buffers, because most connections are idle most of the time.
   batch.publish.set_batch(std::exchange(open_, {}).take().batch);
@@ -75,7 +80,7 @@ void PublishBatches::close_batch() {
 void PublishBatches::send_waiting() {
   for (; !waiting_.empty(); waiting_.pop_front()) {
     Session* const session = link_.session();
-    auto& [publish, bodies, count, needs_sync, retained_copies] = waiting_.front();
+    auto& [publish, bodies, count, options] = waiting_.front();
     if (session == nullptr || paused_ || !core_.accepts_publishes(*session) ||
         !session->ledger()->has_room(count, bodies.size() + kMessageCost * count,
                                      publish.batch().size())) {
@@ -83,8 +88,7 @@ void PublishBatches::send_waiting() {
     }
     waiting_bytes_ -= publish.batch().size() + bodies.size();
     publish.set_settled_below(std::min(runs_.begin()->second.first_seq, kept_from_));
-    core_.publish(*session, publish, std::move(bodies), /*skips_sync=*/!needs_sync,
-                  std::move(retained_copies));
+    core_.publish(*session, publish, std::move(bodies), std::move(options));
   }
 }
 

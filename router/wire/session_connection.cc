@@ -16,6 +16,8 @@ namespace {
 // The longest that a closing connection waits in one state: for the client to read its output or
 // answer the close, or for the catalog leader to answer a request or delete exclusive queues.
 constexpr Duration kClosingStepTimeout = std::chrono::seconds(5);
+constexpr Duration kBlockCheckInterval = std::chrono::milliseconds(250);
+constexpr Duration kPeerCheckInterval = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -30,6 +32,7 @@ WireConnection::Progress SessionConnection::poll() {
   const std::uint64_t handled_before = client.input().consumed() + buffer_.offset();
   shared_.begin_turn();
   client.report_written();
+  if (shared_.batches.may_wait_for_space() && router_.time.now >= watch_block_at_) watch_block();
   for (bool again = true; again && state_ != State::kClosed && !shared_.must_yield();) {
     if (take_events() == Step::kRetryLater) break;
     resume();
@@ -97,7 +100,12 @@ Status SessionConnection::log_in(Login login) {
         Code::kAccessRefused,
         "the user name or the password is too long or not UTF-8; a token may have 12 KiB");
   }
-  SEGUE_RETURN_IF_ERROR(router_.core.check_accepting());
+  checks_only_password_ = login.vhost.empty();
+  if (Status accepting = router_.core.check_accepting(); !accepting) {
+    if (!checks_only_password_) return accepting;
+    end_login();
+    return {};
+  }
 
   // If a first login has checked the password, the second one skips that check.
   const Session* const first = shared_.link.session();
@@ -123,6 +131,7 @@ Status SessionConnection::log_in(Login login) {
   identity.client_name = std::move(login.client_name);
   identity.client_properties = std::move(login.client_properties);
   identity.client_id = std::move(login.client_id);
+  identity.container_id = std::move(login.container_id);
 
   logging_in_ = login_holds_input_ = true;
   shared_.link.open(std::move(identity), std::move(credentials),
@@ -151,7 +160,12 @@ void SessionConnection::take_event(SessionLink::Event& event) {
   }
   v1::RouterFrame& frame = event.frame;
   if (frame.has_hello_ok()) return on_session_opened();
-  if (frame.has_close()) return on_session_closed(frame.close());
+  if (frame.has_close()) {
+    const bool is_undecided = logging_in_ && checks_only_password_ && !is_closing() &&
+                              code_from_number(frame.close().code()) != Code::kAccessRefused;
+    if (is_undecided) return end_login();
+    return on_session_closed(frame.close());
+  }
   if (frame.has_reply()) shared_.link.on_reply(*frame.mutable_reply(), event.bodies);
   if (frame.has_settle_ok()) shared_.link.on_settle_ok(frame.settle_ok());
   on_session_frame(frame, event.bodies);
@@ -165,6 +179,10 @@ void SessionConnection::on_session_opened() {
       return shared_.fail(std::move(valid));
     has_opened_ = true;
   }
+  end_login();
+}
+
+void SessionConnection::end_login() {
   logging_in_ = login_holds_input_ = false;
   on_logged_in();
 }
@@ -173,7 +191,7 @@ void SessionConnection::on_session_opened() {
 
 bool SessionConnection::wants_input() const {
   if (is_closing() || shared_.failure) return has_sent_close_ && awaits_close_reply();
-  return !login_holds_input_ && !shared_.batches.stalled() && !shared_.requests.backed_up() &&
+  return !login_holds_input_ && !has_full_window() && !shared_.requests.backed_up() &&
          (shared_.socket.disconnected() || !shared_.socket.replies_backed_up()) && !holds_input();
 }
 
@@ -189,6 +207,53 @@ void SessionConnection::read_input() {
   const bool has_ended = client.disconnected() && (step != Step::kDone || input.unread().empty()) &&
                          (logging_in_ ? input.unread().empty() : wants_input());
   if (has_ended || shared_.failure) enter(State::kDraining);
+}
+
+// ---- blocked publishers
+
+bool SessionConnection::has_full_window() const {
+  if (shared_.batches.stalled()) return true;
+  // A further message would have to be kept in memory for as long as the block lasts.
+  const Session* const session = shared_.link.session();
+  return session != nullptr && session->ledger()->is_blocked(router_.time.now) &&
+         !session->ledger()->has_room(1, 0, 0);
+}
+
+void SessionConnection::watch_block() {
+  const TimePoint now = router_.time.now;
+  watch_block_at_ = now + kBlockCheckInterval;
+  Session* const session = shared_.link.session();
+  if (session == nullptr || !session->ledger()->is_blocked(now)) {
+    stuck_since_ = TimePoint::max();
+    return;
+  }
+  const Duration timeout = router_.config.timeouts.shard_unavailable_timeout;
+  const TimePoint blocked_since = session->ledger()->blocked_since();
+  const bool holds_deliveries = router_.core.has_unsettled(*session);
+  const bool cannot_settle = has_full_window() || is_closing() || may_hold_settlements();
+  stuck_since_ = holds_deliveries && cannot_settle ? std::min(stuck_since_, now) : TimePoint::max();
+  const bool is_stuck = now - timeout >= stuck_since_;
+  if (is_stuck && !shared_.failure) {
+    stuck_since_ = now;
+    keeps_publishes_ = true;
+    return shared_.fail({Code::kResourceError,
+                         "the connection's publishes wait for space, so it cannot acknowledge its "
+                         "deliveries; publish and consume on separate connections"});
+  }
+  // A worker acknowledges a job after it has published the result, which then has no other copy.
+  keeps_publishes_ |= session->consumed_at() >= blocked_since;
+  // The socket may not be read, so no event reports its end.
+  const bool has_ended =
+      shared_.failure || shared_.socket.disconnected() || shared_.socket.peer_has_closed();
+  const bool may_drop = !keeps_publishes_ && now >= blocked_since + timeout;
+  if (is_stuck || (has_ended && may_drop)) {
+    shared_.fail({Code::kConnectionForced, "the connection ended while it waited for space"});
+    session->close(*shared_.failure);
+  } else if (may_drop && shared_.socket.input_paused() && buffer_.unwritten_bytes() == 0 &&
+             now >= shared_.socket.last_output_at() + kPeerCheckInterval) {
+    // The end of the input may wait behind unread data. A closed socket answers this with a reset.
+    write_heartbeat();
+  }
 }
 
 // ---- timers
@@ -211,8 +276,9 @@ TimePoint SessionConnection::input_deadline() const {
 }
 
 TimePoint SessionConnection::next_work() const {
-  return std::min(
-      {heartbeat_due_at(), input_deadline(), shared_.requests.next_timer(), next_deadline()});
+  return std::min({heartbeat_due_at(), input_deadline(), shared_.requests.next_timer(),
+                   shared_.batches.may_wait_for_space() ? watch_block_at_ : TimePoint::max(),
+                   next_deadline()});
 }
 
 TimePoint SessionConnection::next_timer() const {
@@ -247,12 +313,14 @@ void SessionConnection::on_silence() {
 
 // ---- closing
 
-void SessionConnection::close_gracefully() {
+void SessionConnection::close_gracefully(bool has_error) {
+  shared_.closes_in_order = !has_error && !shared_.failure;
   closed_by_client_ = true;
   enter(State::kDraining);
 }
 
 void SessionConnection::abort() {
+  on_abort();
   shared_.socket.abort();
   if (state_ <= State::kDraining) end_session();
   enter(State::kClosed);
@@ -286,7 +354,11 @@ void SessionConnection::continue_closing() {
     const Step step = drain();
     const bool is_answer = !shared_.failure && profile_.answers_close;
     if (!is_answer && (step == Step::kDone || has_waited(profile_.max_close_delay))) send_close();
-    if (step == Step::kRetryLater) return shared_.link.flush_settlements();
+    if (step == Step::kRetryLater) {
+      // Some clients reconnect only when the socket has ended.
+      if (has_sent_close_ && (!awaits_close_reply() || is_overdue())) close_socket();
+      return shared_.link.flush_settlements();
+    }
     end_session();
     enter(State::kReleasing);
   }
@@ -322,6 +394,9 @@ void SessionConnection::end_session() {
   } else if (has_opened_) {
     reason = Status(Code::kConnectionForced, "the connection ended");
   }
+  if (Session* const session = shared_.link.session();
+      session != nullptr && shared_.closes_in_order)
+    session->set_closed_in_order();
   shared_.link.drop(reason);
   // No budget covers this memory any more.
   clear();

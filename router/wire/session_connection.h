@@ -30,7 +30,8 @@ struct ProtocolProfile {
 /// Runs a connection of any protocol on TCP: its login, its turns on the event loop, its
 /// heartbeats, and the steps of closing. A subclass supplies the frames. Not thread-safe.
 ///
-/// However a connection ends, the publishes that it has read are carried out first.
+/// However a connection ends, the publishes that it has read are carried out first. Only a
+/// publisher that is blocked for lack of space can lose some. See watch_block().
 class SessionConnection : public WireConnection, protected SessionLink::Owner {
  public:
   const BufferedSocket& socket() const final { return shared_.socket; }
@@ -66,6 +67,8 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   ///
   /// A protocol that reports a wrong password before the client names its virtual host logs in
   /// twice, first without a virtual host. The password is checked only the first time.
+  /// Clients take any failure of that first login for a wrong password. So it succeeds if the
+  /// router cannot check the password now, and the second login checks it or reports why it cannot.
   Status log_in(Login login);
   /// Lets the handshake continue although the current login has not ended.
   void read_during_login() { login_holds_input_ = false; }
@@ -85,8 +88,9 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
 
   // ---- closing
 
-  /// Begins to close at the client's request. No further input is read.
-  void close_gracefully();
+  /// Begins to close at the client's request. No further input is read. `has_error` is true if the
+  /// client has reported one.
+  void close_gracefully(bool has_error = false);
   /// Logs that the client is refused, and begins to close without a last frame.
   void refuse_silently(const Status& reason) {
     log_refusal(reason);
@@ -115,6 +119,8 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   virtual void resume() {}
   /// Returns true while the protocol cannot take another frame, for example during a request.
   virtual bool holds_input() const { return false; }
+  /// Returns true if the client's acknowledgements may be waiting behind its earlier frames.
+  virtual bool may_hold_settlements() const { return holds_input(); }
   /// Handles the next frame of the input. Returns kRetryLater if the frame is incomplete, or if it
   /// must wait until holds_input() is false again.
   virtual Step read_frame() = 0;
@@ -137,6 +143,8 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   /// Returns when poll() must run even without an event.
   virtual TimePoint next_deadline() const { return TimePoint::max(); }
   virtual void write_heartbeat() {}
+  /// May write and flush a last frame before abort() closes the socket.
+  virtual void on_abort() {}
   /// By default, fails the connection with TIMEOUT.
   virtual void on_silence();
 
@@ -152,8 +160,16 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   Step take_events();
   void take_event(SessionLink::Event& event);
   void on_session_opened();
+  void end_login();
   bool wants_input() const;
   void read_input();
+
+  /// Returns true if earlier publishes leave no room for another one.
+  bool has_full_window() const;
+  /// Closes a connection that is blocked for lack of space, if it keeps messages from other
+  /// consumers, which could free that space. Its session then goes on until the publishes are
+  /// stored. Drops the publishes of a client that has gone and has only published.
+  void watch_block();
 
   TimePoint heartbeat_due_at() const;
   TimePoint input_deadline() const;
@@ -181,9 +197,14 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   std::string client_name_;
   TimePoint entered_at_;
   TimePoint last_input_at_;
+  TimePoint watch_block_at_;
+  /// Since when a blocked client could not settle the deliveries that it holds.
+  TimePoint stuck_since_ = TimePoint::max();
   Duration heartbeat_interval_{};
   Duration input_timeout_{};
+  bool keeps_publishes_ = false;  // even if the client goes while they wait for space
   bool logging_in_ = false;
+  bool checks_only_password_ = false;  // in the current login
   bool login_holds_input_ = false;
   bool has_opened_ = false;
   bool closed_by_client_ = false;

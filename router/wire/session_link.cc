@@ -1,6 +1,7 @@
 #include "router/wire/session_link.h"
 
 #include <iterator>
+#include <set>
 #include <utility>
 
 namespace segue::router {
@@ -130,6 +131,23 @@ void SessionLink::replace_token(std::string token, OnReply on_reply) {
 
 void SessionLink::on_reply(v1::Reply& reply, const SharedBytes& body) {
   if (const auto request = requests_.extract(reply.request_id())) request.mapped()(reply, body);
+}
+
+void SessionLink::return_unsettled(std::span<const DeliveryTags::Run> runs, bool in_order) {
+  std::set<std::uint64_t> counted;  // the consumers whose oldest delivery has been returned
+  for (const DeliveryTags::Run& run : runs) {
+    NumberRange tags = run.tags;
+    // The application has asked for each message of a get, so all of them count.
+    if (!in_order || run.consumer == 0) {
+      settle(run.consumer, tags, v1::OUTCOME_REQUEUE, /*unseen=*/true);
+      continue;
+    }
+    if (counted.insert(run.consumer).second) {
+      settle(run.consumer, {tags.first, tags.first}, v1::OUTCOME_REQUEUE, /*unseen=*/true);
+      ++tags.first;
+    }
+    if (tags.first <= tags.last) settle(run.consumer, tags, v1::OUTCOME_RELEASE);
+  }
 }
 
 void SessionLink::settle(std::uint64_t consumer, NumberRange tags, v1::Outcome outcome, bool unseen,

@@ -11,6 +11,7 @@
 
 #include "common/base/range_set.h"
 #include "router/core/session_core.h"
+#include "router/wire/delivery_tags.h"
 
 namespace segue::router {
 
@@ -87,6 +88,10 @@ class SessionLink {
   /// requeue, `unseen` states that the application did not ask for it. See v1::SettledTags.
   void settle(std::uint64_t consumer, NumberRange tags, v1::Outcome outcome, bool unseen = false,
               std::uint64_t delay_ms = 0);
+  /// Requeues the deliveries that a client still holds when it ends their consumers. They keep
+  /// their positions. `runs` must be in the order of delivery. For `in_order`, see
+  /// Session::set_closed_in_order().
+  void return_unsettled(std::span<const DeliveryTags::Run> runs, bool in_order);
   /// Sends the pending settlements. `done`, if set, runs once they are durable or have failed.
   void flush_settlements(std::function<void()> done);
   void flush_settlements() {

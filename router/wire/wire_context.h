@@ -31,6 +31,7 @@ class WireContext {
   /// Makes the connection close with `error`, unless it has already failed.
   void fail(Status error) {
     if (!failure) failure = std::move(error);
+    closes_in_order = false;
   }
 
   /// Returns the queue from the router's copy of the catalog, or null.
@@ -65,6 +66,8 @@ class WireContext {
   /// False once the client has disconnected, or the connection has begun to close. Deliveries must
   /// then be released instead of written.
   bool delivering = true;
+  /// True once the client has asked to close the connection without reporting an error.
+  bool closes_in_order = false;
   /// True if the protocol has more to write once the socket has taken the output.
   bool awaits_output = false;
 

@@ -307,9 +307,12 @@ void Model::end_session(int session) {
     if (unused || (queue.declared.exclusive && queue.declared.session == session))
       gone.insert(name);
   }
+  // An orderly close counts only for gets, and for each consumer's oldest delivery (rule 20).
+  std::set<std::uint64_t> counted;
   for (Handle& handle : handles_) {
     if (handle.session != session || handle.state == Handle::State::kVoid) continue;
-    if (handle.state == Handle::State::kOpen) requeue(handle, true);
+    if (handle.state == Handle::State::kOpen)
+      requeue(handle, !handle.consumer || counted.insert(*handle.consumer).second);
     handle.state = Handle::State::kVoid;
   }
   for (const std::string& name : gone) delete_queue(name);

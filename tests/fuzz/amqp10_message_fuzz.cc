@@ -78,7 +78,7 @@ void check_message(std::string_view message, const rabbitmq::Address* target) {
   const auto stored = publisher.converter.convert(*publisher.link.session(), target, message);
   if (!stored) return;
   SEGUE_CHECK(v1::MessageHeader().ParseFromString(std::string(stored->header)));
-  const std::string delivered = deliver(stored->header, stored->body, {true, 2, 7});
+  const std::string delivered = deliver(stored->header, stored->body, {true, 2, 1, 7});
   const Sections sent = Sections::split(message).value();
   const Sections received = Sections::split(delivered).value();
   SEGUE_CHECK(received.properties.encoded() == sent.properties.encoded());

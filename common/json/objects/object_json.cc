@@ -279,6 +279,7 @@ std::string connection_json(const v1::SessionDescription& connection) {
   if (!throttle.node().empty()) json.field("throttle_node", throttle.node());
   json.field("protocol", protocol_name(connection));
   if (!connection.mechanism().empty()) json.field("auth_mechanism", connection.mechanism());
+  if (connection.protocol() == "amqp10") json.field("container_id", connection.container_id());
   json.field("channels", connection.channels());
   json.field("connected_at", connection.opened_ms()).field("consumers", connection.consumers());
   json.field("unconfirmed", connection.unconfirmed()).field("published", connection.published());

@@ -5,6 +5,7 @@ namespace segue::node {
 void RedeliveryTracker::erase(NumberRange range) {
   if (!counts_.allocated()) return;
   counts_.edit().applied.erase(range);
+  counts_.edit().retried.erase(range);
   counts_.edit().released.remove(range);
 }
 

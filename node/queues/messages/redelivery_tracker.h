@@ -38,12 +38,16 @@ class RedeliveryTracker {
   }
   /// Flags the messages as redelivered, but leaves their delivery counts unchanged.
   void on_released(NumberRange range) { counts_.edit().released.add(range); }
+  /// Notes that the next requeue of the messages is an OUTCOME_RETRY. This is not logged.
+  void on_retried(NumberRange range) { counts_.edit().retried.increment(range); }
   void erase(NumberRange range);
 
   bool any_redelivered(const MessageRun& run) const;
   bool redelivered(Sequence sequence) const;
   /// Returns how many deliveries of the message ended without an acknowledgement.
   std::uint32_t delivery_count(Sequence sequence) const;
+  /// Returns how many of those ended with OUTCOME_RETRY.
+  std::uint32_t retry_count(Sequence sequence) const { return counts_->retried.of(sequence.value); }
 
   void save(v1::QueueState& state) const;
   void restore(const v1::QueueState& state);
@@ -58,9 +62,12 @@ class RedeliveryTracker {
   struct Counts {
     DeliveryCounts applied;
     DeliveryCounts proposed;
+    DeliveryCounts retried;
     RangeSet released;
 
-    bool empty() const { return applied.empty() && proposed.empty() && released.empty(); }
+    bool empty() const {
+      return applied.empty() && proposed.empty() && retried.empty() && released.empty();
+    }
   };
 
   Sequence watermark_{0};

@@ -22,6 +22,10 @@ void DeliveryFrame::add(std::uint64_t first_number, const LaneMessages& messages
         counts_.resize(at);
         counts_.push_back(count);
       }
+      if (const std::uint32_t count = messages.redeliveries().retry_count(sequence); count > 0) {
+        retry_counts_.resize(at);
+        retry_counts_.push_back(count);
+      }
     }
   }
   builder_.add(run.batch, run.begin, run.count);
@@ -54,6 +58,11 @@ DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer) {
     counts_.resize(messages.count);
     wire::append_packed(batch, Raw::kDeliveryCountFieldNumber, counts_);
   }
+  if (!retry_counts_.empty()) {
+    retry_counts_.resize(messages.count);
+    wire::append_packed(batch, Raw::kRetryCountFieldNumber, retry_counts_);
+  }
+  retry_counts_.clear();
   redelivered_.clear();
   counts_.clear();
   if (!offsets_.empty()) {

@@ -41,6 +41,7 @@ class DeliveryFrame {
   // would be false or 0.
   std::vector<bool> redelivered_;
   std::vector<std::uint32_t> counts_;
+  std::vector<std::uint32_t> retry_counts_;
   std::vector<std::uint64_t> offsets_;
   std::vector<std::uint64_t> keys_;
 };

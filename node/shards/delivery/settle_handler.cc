@@ -45,10 +45,12 @@ SettleHandler::Work::Work(PeerId peer_id, const v1::PeerSettle& settle)
     : peer(peer_id), consumer(settle.consumer()), confirm_id(settle.confirm_id()) {
   tags.reserve(static_cast<std::size_t>(settle.settled_size()));
   for (const v1::SettledTags& part : settle.settled()) {
+    const bool is_retry = part.outcome() == v1::OUTCOME_RETRY;
     tags.push_back({{part.tags().first(), part.tags().last()},
-                    part.outcome(),
+                    is_retry ? v1::OUTCOME_REQUEUE : part.outcome(),
                     part.delay_ms(),
-                    part.unseen()});
+                    part.unseen(),
+                    is_retry});
   }
 }
 
@@ -207,6 +209,10 @@ Step SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work,
 
 void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& work) {
   const Tags& tags = work.tags[work.next];
+  for (std::size_t i = 0; tags.is_retry && i < runs.size(); ++i) {
+    if (Lane* lane = queues_.find(runs[i].queue))
+      lane->messages.redeliveries().on_retried(runs[i].sequences());
+  }
   if (tags.outcome == v1::OUTCOME_REQUEUE) {
     subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms),
                            /*requested=*/!tags.unseen, work.paused);

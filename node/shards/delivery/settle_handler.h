@@ -31,6 +31,7 @@ class SettleHandler {
     v1::Outcome outcome;
     std::uint64_t delay_ms;
     bool unseen;
+    bool is_retry;  // the outcome was OUTCOME_RETRY, and has been replaced by OUTCOME_REQUEUE
   };
   /// A settle request and its progress.
   struct Work {

@@ -537,7 +537,10 @@ void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms
   consumer.stop();
   if (terms.has_withheld_after()) count_deliveries(consumer, terms.withheld_after());
   if (terms.requeue()) {
-    requeue_all(consumer, terms.interrupted() ? 0 : consumer.last_possibly_seen(),
+    const std::uint64_t last_counted =
+        std::min(consumer.last_possibly_seen(),
+                 terms.has_counted_through() ? terms.counted_through() : UINT64_MAX);
+    requeue_all(consumer, terms.interrupted() ? 0 : last_counted,
                 terms.has_withheld_after() ? terms.withheld_after() : UINT64_MAX);
   }
   if (terms.hand_over()) leave_line(consumer);

@@ -133,7 +133,7 @@ Step Channel::execute(const Method& method, const Content& content) {
     return Step::kDone;
   }
   if (method.id() == MethodId::kChannelClose) {
-    if (open_->tear_down() == Step::kRetryLater) return Step::kRetryLater;
+    if (open_->tear_down(!reports_error(method)) == Step::kRetryLater) return Step::kRetryLater;
     open_.reset();
     state_ = State::kClosed;
     context_.output.method(number_, MethodId::kChannelCloseOk);
@@ -187,7 +187,9 @@ void Channel::stop_consuming(bool input_ended) {
   if (!open_) return;
   const bool commands_ended = context_.failure || (input_ended && commands_.empty());
   // The connection calls this again in each turn, and does not wait for the result.
-  std::ignore = commands_ended ? open_->tear_down() : open_->consumers().cancel_all();
+  std::ignore = commands_ended ? open_->tear_down(context_.closes_in_order && !failure_ &&
+                                                  state_ == State::kOpen)
+                               : open_->consumers().cancel_all();
 }
 
 Step Channel::continue_closing() {
@@ -205,7 +207,7 @@ Step Channel::continue_closing() {
     open_->consumers().mute();
   }
   if (state_ != State::kClosing || !open_) return Step::kDone;
-  if (open_->tear_down() == Step::kRetryLater) return Step::kRetryLater;
+  if (open_->tear_down(/*in_order=*/false) == Step::kRetryLater) return Step::kRetryLater;
   open_.reset();
   return Step::kDone;
 }

@@ -93,6 +93,11 @@ bool ChannelTable::idle() const {
   return std::ranges::all_of(channels_, [](const auto& entry) { return entry.second.idle(); });
 }
 
+bool ChannelTable::may_hold_settlements() const {
+  return std::ranges::any_of(channels_,
+                             [](const auto& entry) { return entry.second.may_hold_settlements(); });
+}
+
 std::uint64_t ChannelTable::memory_bytes() const {
   std::uint64_t bytes = context_.queued_bytes;
   for (const auto& [number, channel] : channels_) bytes += channel.memory_bytes();

@@ -45,7 +45,9 @@ bool is_amqp10_header(std::string_view input) {
 Connection::Connection(Services& services, const tcp::SocketEvent& opened,
                        std::function<void()> on_work)
     : SessionConnection(kProfile, services, context_, context_.output, opened, std::move(on_work)),
-      context_(services, opened, *this) {
+      context_(services, opened, *this),
+      start_due_at_(services.time.now +
+                    std::min<Duration>(services.config.timeouts.login / 2, kMaxWaitBeforeTune)) {
   tuning_.frame_max = kHandshakeFrameMax;
 }
 
@@ -58,6 +60,20 @@ WireConnection::Progress Connection::poll() {
 
 std::uint64_t Connection::memory_bytes() const {
   return SessionConnection::memory_bytes() + channels_.memory_bytes();
+}
+
+TimePoint Connection::next_deadline() const {
+  // No event reports the arrival of the catalog, so check on each tick.
+  const bool awaits_catalog = stage_ == Stage::kAwaitingHeader &&
+                              context_.socket.input().unread().size() >= kProtocolHeader.size();
+  return awaits_catalog ? context_.services.time.now : tune_due_at_;
+}
+
+void Connection::on_abort() {
+  // A connection that ends between start-ok and tune looks like a wrong password.
+  if (stage_ != Stage::kAuthenticating || context_.failure) return;
+  send_tune();
+  context_.socket.flush();
 }
 
 // ---- input
@@ -79,12 +95,26 @@ Step Connection::read_frame() {
   return Step::kDone;
 }
 
+Status Connection::check_ready() const {
+  SEGUE_RETURN_IF_ERROR(context_.services.core.check_accepting());
+  if (context_.services.catalog.ready()) return {};
+  return Status(Code::kCatalogUnavailable,
+                "no node has sent this router the catalog yet; check that the nodes are running");
+}
+
 Step Connection::read_protocol_header() {
   InputBuffer& input = context_.socket.input();
   const std::optional<std::string_view> header = input.peek(kProtocolHeader.size());
   if (!header) return Step::kRetryLater;
   // Some clients announce version 0-9 in its older spelling.
   if (header == kProtocolHeader || header == std::string_view("AMQP\1\1\0\x09", 8)) {
+    // Clients retry if the connection ends before connection.start.
+    if (const Status ready = check_ready(); !ready) {
+      if (context_.services.time.now < start_due_at_ && context_.services.core.check_accepting())
+        return Step::kRetryLater;
+      refuse_silently(ready);
+      return Step::kDone;
+    }
     input.consume(header->size());
     write_start(context_.output, context_.services.config,
                 !context_.socket.certificate_name().empty());
@@ -125,7 +155,7 @@ Status Connection::on_method(const Method& method) {
     // A client that closes at the same time takes the end of its input as the answer.
     awaits_close_ok_ = method.id() != kConnectionClose && method.id() != kConnectionCloseOk;
   } else if (method.id() == kConnectionClose) {
-    close_gracefully();
+    close_gracefully(reports_error(method));
   } else if (is(kConnectionStartOk, Stage::kAwaitingStartOk)) {
     return on_start_ok(method);
   } else if (is(kConnectionTuneOk, Stage::kAwaitingTuneOk)) {
@@ -255,7 +285,8 @@ void Connection::on_session_closed(const v1::Close& close) {
     context_.fail(Status(code, fmt::format("Login was refused using authentication mechanism {}. "
                                            "For details see the broker logfile.",
                                            context_.client.login.mechanism)));
-  } else if (stage_ == Stage::kOpening && code < Code::kShardUnavailable) {
+  } else if (stage_ == Stage::kOpening && code < Code::kShardUnavailable &&
+             code != Code::kConnectionForced) {
     context_.fail(Status(Code::kNotAllowed, text), MethodId::kConnectionOpen);
   } else if (code == Code::kAccessRefused && has_account_ && !account_exists()) {
     context_.fail(Status(Code::kConnectionForced,

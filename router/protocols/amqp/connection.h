@@ -43,7 +43,11 @@ class Connection final : public SessionConnection {
   void write_close(const Status* error) override;
   bool awaits_close_reply() const override { return awaits_close_ok_; }
   void clear() override { channels_.clear(); }
-  TimePoint next_deadline() const override { return tune_due_at_; }
+  TimePoint next_deadline() const override;
+  void on_abort() override;
+  bool may_hold_settlements() const override {
+    return holds_input() || channels_.may_hold_settlements();
+  }
   void write_heartbeat() override { context_.output.heartbeat(); }
   void on_silence() override;
   std::uint64_t memory_bytes() const override;
@@ -52,6 +56,8 @@ class Connection final : public SessionConnection {
     channels_.describe(session);
   }
 
+  /// Returns why the router cannot take a login now.
+  Status check_ready() const;
   Step read_protocol_header();
   void on_frame(const Frame& frame);
   Status on_method(const Method& method);
@@ -66,6 +72,8 @@ class Connection final : public SessionConnection {
   void on_blocked(const v1::RouterFrame& frame);
 
   Context context_;
+  /// When the connection stops waiting for the router's first catalog.
+  const TimePoint start_due_at_;
   ChannelTable channels_{context_};
   Tuning tuning_;
   std::set<std::uint32_t> blocked_shards_;

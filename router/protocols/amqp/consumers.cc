@@ -6,6 +6,7 @@
 
 #include "common/base/utf8.h"
 #include "common/names/reply_queue.h"
+#include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
 #include "router/base/errors.h"
 #include "router/rabbitmq/fields.h"
@@ -52,7 +53,7 @@ Status Consumers::make_request(const Method& consume, const std::string& queue,
                       context_.link.new_consumer_number());
   }
   if (numbers_.contains(tag)) {
-    return Status(Code::kNotAllowed, "attempt to reuse consumer tag " + in_quotes(tag));
+    return Status(Code::kNotAllowed, "attempt to reuse consumer tag " + quoted_name(tag));
   }
   if (is_reply_queue(queue) && reply_consumer_ != 0) {
     return Status(Code::kPreconditionFailed, "reply consumer already set");

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "router/base/errors.h"
 #include "router/rabbitmq/strings.h"
 
 namespace segue::router::amqp {
@@ -240,6 +241,10 @@ void append_method(std::string& to, MethodId id, std::initializer_list<Argument>
     bit = type == Type::kBit ? bit + 1 : 0;
     ++argument;
   }
+}
+
+bool reports_error(const Method& close) {
+  return close.number("reply-code") >= kFirstErrorCode;
 }
 
 }  // namespace segue::router::amqp

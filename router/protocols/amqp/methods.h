@@ -153,4 +153,7 @@ class Method {
 /// Appends the payload of a method frame. Requires one argument for each field of the method.
 void append_method(std::string& to, MethodId id, std::initializer_list<Argument> arguments);
 
+/// Returns true if a client's connection.close or channel.close has the code of an error.
+bool reports_error(const Method& close);
+
 }  // namespace segue::router::amqp

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/rules/catalog_checks.h"
 #include "router/protocols/amqp/errors.h"
 #include "router/rabbitmq/wording.h"
 
@@ -26,8 +27,15 @@ Result<Step> OpenChannel::call(const Method& method, const MakeRequest& make_req
                                const Finish& finish) {
   if (const std::optional<Answer> answer = std::exchange(reply_, std::nullopt)) {
     if (!answer->reply.has_error()) return finish(*answer);
-    if (!std::exchange(is_withdrawn_, false))
-      return rabbitmq::translate_error(answer->reply.error(), context_.vhost);
+    if (!std::exchange(is_withdrawn_, false)) {
+      const Status error = rabbitmq::translate_error(answer->reply.error(), context_.vhost);
+      if (method.id() != MethodId::kBasicGet || error.code() != Code::kNotImplemented) return error;
+      return Status(
+          error.code(),
+          fmt::format(
+              "basic.get not supported by stream queues queue {} in vhost {}; use a consumer",
+              quoted_name(method.bytes("queue")), quoted_name(context_.vhost)));
+    }
     // A withdrawal must not close the connection. The next run skips the method, or makes it wait.
     context_.runnable.insert(number_);
     return Step::kRetryLater;
@@ -36,6 +44,7 @@ Result<Step> OpenChannel::call(const Method& method, const MakeRequest& make_req
   if (!publisher_.idle()) return Step::kRetryLater;
   v1::Request request;
   SEGUE_RETURN_IF_ERROR(make_request(request));
+  context_.batches.flush();  // for a get, those of the other channels count too
   context_.link.flush_settlements();
   awaits_reply_ = true;
   const auto on_reply = [this](v1::Reply& reply, const SharedBytes& body) {
@@ -224,15 +233,10 @@ void OpenChannel::settle_marked() {
   }
 }
 
-void OpenChannel::requeue_unmarked(bool closing) {
-  for (const DeliveryTags::Run& run : tags_.take_unmarked()) {
-    context_.link.settle(run.consumer, run.tags, v1::OUTCOME_REQUEUE, /*unseen=*/closing);
-  }
-}
-
 Result<Step> OpenChannel::recover(const Method& method) {
   if (!method.flag("requeue")) return Status(Code::kNotImplemented, "requeue=false");
-  requeue_unmarked(/*closing=*/false);
+  for (const DeliveryTags::Run& run : tags_.take_unmarked())
+    context_.link.settle(run.consumer, run.tags, v1::OUTCOME_REQUEUE);
   if (method.id() == MethodId::kBasicRecoverAsync) return Step::kDone;
   return answer(method, MethodId::kBasicRecoverOk);
 }
@@ -261,11 +265,11 @@ Result<Step> OpenChannel::commit(const Method& method) {
 
 // ---- closing
 
-Step OpenChannel::tear_down() {
+Step OpenChannel::tear_down(bool in_order) {
   publisher_.rollback();
   if (consumers_.cancel_all() == Step::kRetryLater) return Step::kRetryLater;
   tags_.unmark();
-  requeue_unmarked(/*closing=*/true);
+  context_.link.return_unsettled(tags_.take_unmarked(), in_order);
   return publisher_.idle() ? Step::kDone : Step::kRetryLater;
 }
 

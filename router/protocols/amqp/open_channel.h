@@ -40,8 +40,9 @@ class OpenChannel {
   /// Withdraws the current request unless it is under way, because the channel has failed.
   void withdraw_request() { has_failed_ = true; }
   /// Cancels the consumers and requeues their deliveries. Returns kDone once nothing refers to this
-  /// object any more. Otherwise it must be called again, as execute() is.
-  Step tear_down();
+  /// object any more. Otherwise it must be called again, as execute() is. `in_order` is true if the
+  /// client has asked for that without an error.
+  Step tear_down(bool in_order);
 
   Publisher& publisher() { return publisher_; }
   Consumers& consumers() { return consumers_; }
@@ -76,7 +77,6 @@ class OpenChannel {
   Result<Step> commit(const Method& method);
   Status check_transactional() const;
   void settle_marked();
-  void requeue_unmarked(bool closing);
 
   Context& context_;
   const ChannelNumber number_;

@@ -74,7 +74,8 @@ bool Publisher::reply_locally(std::string_view serialized_header, std::string_vi
 void Publisher::send(std::string_view header, BodyView body, bool needs_sync) {
   ++last_number_;
   unanswered_.add({last_number_, last_number_});
-  context_.batches.add(channel_, last_number_, header, body, needs_sync);
+  context_.batches.add(channel_, last_number_, header, body, needs_sync,
+                       /*waits_for_space=*/mode_ == Mode::kPlain);
 }
 
 void Publisher::commit() {

@@ -7,9 +7,11 @@
 #include "common/base/utf8.h"
 #include "common/names/reply_queue.h"
 #include "common/routing/exchange_router.h"
+#include "common/rules/catalog_checks.h"
 #include "router/base/errors.h"
 #include "router/protocols/amqp/consumers.h"
 #include "router/rabbitmq/fields.h"
+#include "router/rabbitmq/wording.h"
 
 namespace segue::router::amqp {
 
@@ -30,6 +32,18 @@ Result<std::string> name_field(const Method& method, std::string_view field) {
 
 Status default_exchange_refused() {
   return Status(Code::kAccessRefused, "operation not permitted on the default exchange");
+}
+
+/// Returns RabbitMQ's name for a flag that `declare` gives a stream, which cannot have it. Returns
+/// nothing otherwise.
+std::string_view invalid_stream_flag(const Method& declare) {
+  rabbitmq::Fields arguments;
+  if (!rabbitmq::read_table(declare.bytes("arguments"), arguments) ||
+      arguments["x-queue-type"].string_value() != "stream")
+    return {};
+  if (declare.flag("auto-delete")) return "auto-delete";
+  if (declare.flag("exclusive")) return "exclusive-owner";
+  return declare.flag("durable") ? "" : "non-durable";
 }
 
 std::uint64_t as_long(std::uint64_t count) {
@@ -71,7 +85,8 @@ Status Topology::declare_exchange(const Method& method, v1::ExchangeDeclare& dec
       rabbitmq::read_table(method.bytes("arguments"), *declare.mutable_arguments()));
   if (!declare.passive() && declare.type() != kDelayedExchangeType &&
       !check_exchange_type(declare.type(), {})) {
-    return Status(Code::kPreconditionFailed, "unknown exchange type " + in_quotes(declare.type()));
+    return Status(Code::kPreconditionFailed,
+                  "unknown exchange type " + quoted_name(declare.type()));
   }
   return name.empty() ? default_exchange_refused() : Status();
 }
@@ -137,19 +152,44 @@ Status Topology::make_request(const Method& method, v1::Request& request) const 
 }
 
 Status Topology::refine_error(const Method& method, Status error) const {
+  const std::string vhost = quoted_name(context_.vhost);
+  const auto starting_with = [&](Code code, const std::string& text) {
+    return Status(code, text + "; " + error.message());
+  };
+  if (method.id() == MethodId::kQueuePurge && error.code() == Code::kNotImplemented) {
+    return starting_with(
+        error.code(), fmt::format("queue.purge not supported by stream queues queue {} in vhost {}",
+                                  quoted_name(method.bytes("queue")), vhost));
+  }
+  if (method.id() == MethodId::kExchangeDelete && error.code() == Code::kAccessRefused &&
+      method.bytes("exchange").starts_with("amq.")) {
+    return starting_with(error.code(),
+                         fmt::format("deletion of system exchange {} in vhost {} not allowed",
+                                     quoted_name(method.bytes("exchange")), vhost));
+  }
   if (method.id() != MethodId::kQueueDeclare) return error;
+  const std::string object = "queue " + quoted_name(method.bytes("queue"));
   // Reaching the limit on queues closes only the channel.
   if (error.code() == Code::kResourceError) {
-    return Status(Code::kPreconditionFailed, error.message());
+    const v1::VhostDefinition* const limits =
+        context_.services.catalog.state().find_vhost(context_.vhost);
+    if (limits == nullptr || !limits->has_max_queues())
+      return Status(Code::kPreconditionFailed, error.message());
+    return starting_with(Code::kPreconditionFailed,
+                         fmt::format("cannot declare {}: queue limit in vhost {} ({}) is reached",
+                                     object, vhost, limits->max_queues()));
   }
   if (error.code() != Code::kPreconditionFailed) return error;
   const v1::QueueDefinition* const current = context_.find_queue(method.bytes("queue"));
+  if (const std::string_view flag = invalid_stream_flag(method);
+      current == nullptr && !flag.empty()) {
+    return starting_with(
+        error.code(), fmt::format("invalid property '{}' for {} in vhost {}", flag, object, vhost));
+  }
   if (current == nullptr || current->exclusive() == method.flag("exclusive")) return error;
-  return Status(
-      Code::kResourceLocked,
-      fmt::format("cannot obtain exclusive access to locked queue {} in vhost {}. The exclusive "
-                  "property does not match that of the original declaration.",
-                  in_quotes(current->name()), in_quotes(current->vhost())));
+  const Status locked =
+      with_cause(Status(Code::kResourceLocked, error.message()), Cause::EXCLUSIVE_QUEUE, {object});
+  return rabbitmq::translate_error(make_error(locked, {}), context_.vhost);
 }
 
 void Topology::on_reply(const Method& method, const v1::Reply& reply) {

@@ -18,8 +18,6 @@ constexpr std::uint32_t kMinFrameBytes = 512;
 constexpr std::uint32_t kMaxFrameBytes = 128 << 10;
 // The largest frame before the login. It must hold a token.
 constexpr std::uint32_t kMaxSaslFrameBytes = 16 << 10;
-// Clients are asked to send within half of this time, as the specification advises.
-constexpr std::chrono::milliseconds kIdleTimeout = std::chrono::seconds(60);
 constexpr Duration kSleepTime = std::chrono::milliseconds(20);
 // The work of running a link. See WireContext::spend().
 constexpr std::size_t kWorkPerRun = 100;
@@ -27,6 +25,13 @@ constexpr std::size_t kWorkPerRun = 100;
 // The codes of a SASL outcome.
 constexpr std::uint8_t kSaslOk = 0;
 constexpr std::uint8_t kSaslRefused = 1;
+
+/// Returns how often clients are asked to send. Some cannot while the application works on a
+/// message, so amqp.idle_timeout is much longer by default.
+std::chrono::milliseconds announced_timeout(const ClusterConfig& config) {
+  return std::min<std::chrono::milliseconds>(std::chrono::seconds(30),
+                                             config.amqp.idle_timeout / 2);
+}
 
 constexpr ProtocolProfile kProfile{
     .name = "amqp10",
@@ -84,7 +89,7 @@ Step Connection::read_protocol_header() {
   context_.output.frame(0, Descriptor::kSaslMechanisms, [&](Encoder& fields) {
     if (!context_.socket.certificate_name().empty()) {
       fields.symbols({"EXTERNAL", "PLAIN"});
-    } else if (needs_login) {
+    } else if (needs_login && services.config.amqp.anonymous_user.empty()) {
       fields.symbols({"PLAIN"});
     } else {
       fields.symbols({"PLAIN", "ANONYMOUS"});
@@ -109,7 +114,7 @@ Result<Step> Connection::on_frame(const Frame& frame) {
     return Step::kDone;
   }
   if (type == Descriptor::kClose) {
-    close_gracefully();
+    close_gracefully(/*has_error=*/!Composite(frame.performative)[0].is_null());
     return Step::kDone;
   }
   if (type == Descriptor::kBegin) return on_begin(frame);
@@ -149,8 +154,12 @@ Status Connection::on_sasl_init(const Value& performative) {
   Composite fields(performative);
   stage_ = Stage::kLogin;
   client_.login.mechanism = fields.bytes(0);
-  // Without credentials, the login succeeds only if the cluster requires none.
-  if (client_.login.mechanism != "ANONYMOUS") {
+  if (client_.login.mechanism == "ANONYMOUS") {
+    // Without such a user, the login succeeds only if the cluster requires none.
+    Credentials& credentials = client_.login.credentials;
+    credentials.user = context_.services.config.amqp.anonymous_user;
+    credentials.is_default_user = !credentials.user.empty();
+  } else {
     const Status valid =
         rabbitmq::read_credentials(fields.bytes(1), context_.socket.certificate_name(), client_);
     if (!valid) return Status(Code::kAccessRefused, valid.message());
@@ -176,14 +185,15 @@ Status Connection::on_open(const Value& performative) {
   rabbitmq::read_client_properties(to_field(properties).table_value().fields(), client_);
   if (properties.find("connection_name").is_null() && !container.empty())
     login.client_name = printable(container.substr(0, rabbitmq::kMaxShortString));
-  login.heartbeat = kIdleTimeout / 2;
+  login.heartbeat = announced_timeout(context_.services.config);
+  login.container_id = printable(container.substr(0, rabbitmq::kMaxShortString));
   stage_ = Stage::kVhost;
   return log_in(std::exchange(login, {}));
 }
 
 void Connection::on_logged_in() {
   if (has_opened()) {
-    set_heartbeats(client_timeout_ / 2, kIdleTimeout);
+    set_heartbeats(client_timeout_ / 2, context_.services.config.amqp.idle_timeout);
     return write_open();
   }
   context_.output.frame(0, Descriptor::kSaslOutcome,
@@ -196,7 +206,7 @@ void Connection::write_open() {
   const ClusterConfig& config = context_.services.config;
   context_.output.frame(0, Descriptor::kOpen, [&](Encoder& fields) {
     fields.string(node_name(config)).null().uint(kMaxFrameBytes).ushort(kMaxChannel);
-    fields.uint(kIdleTimeout.count() / 2).null().null();
+    fields.uint(static_cast<std::uint32_t>(announced_timeout(config).count())).null().null();
     fields.symbols({"LINK_PAIR_V1_0", "ANONYMOUS-RELAY"}).null().map([&] {
       fields.symbol("node").string(node_name(config));
       for (const auto& [name, value] : rabbitmq::server_properties(config))
@@ -246,7 +256,7 @@ void Connection::advance() {
   // The next connection's publishes have other rights.
   context_.services.publishes.forget();
   if (is_closing()) {
-    for (auto& [channel, session] : sessions_) session.stop();
+    for (auto& [channel, session] : sessions_) session.stop(context_.closes_in_order);
   }
   if (context_.services.time.now >= next_deadline()) {
     woke_sleepers_at_ = context_.services.time.now;
@@ -298,6 +308,11 @@ void Connection::write_close(const Status* error) {
                           [](Encoder& fields) { fields.ubyte(kSaslRefused); });
   }
   if (stage_ < Stage::kOpen) return;
+  // As in RabbitMQ, a wrong virtual host only closes the socket. After an open frame, its Python
+  // client would take the connection for established, and reconnect for ever.
+  const bool is_wrong_vhost =
+      reason.code() == Code::kNotFound || reason.code() == Code::kAccessRefused;
+  if (stage_ < Stage::kFrames && is_wrong_vhost) return;
   if (stage_ < Stage::kFrames) write_open();  // which must precede a close frame
   context_.output.frame(0, Descriptor::kClose,
                         [&](Encoder& fields) { append_error(fields, reason); });

@@ -105,8 +105,7 @@ Step Consumer::wind_down() {
   release_held();
   if (std::exchange(unsettled_, 0) == 0) return Step::kDone;
   context_.spend(10 * channel_.tags.mark_consumer(number_, v1::OUTCOME_REQUEUE));
-  for (const DeliveryTags::Run& run : channel_.tags.take_marked())
-    context_.link.settle(number_, run.tags, run.outcome, /*unseen=*/true);
+  context_.link.return_unsettled(channel_.tags.take_marked(), closes_in_order());
   return Step::kDone;
 }
 
@@ -125,11 +124,23 @@ void Consumer::on_delivery(DeliveredBatch batch) {
   wake();
 }
 
+void Consumer::settle(Settled settled) {
+  const std::uint64_t oldest = open_tags_.front().first;
+  open_tags_.remove(settled.tags);
+  if (settled.outcome != v1::OUTCOME_RETRY) return forward_in_turn(settled);
+  if (settled.tags.first == oldest && source_ == Source::kQueue) {
+    forward_in_turn({{oldest, oldest}, v1::OUTCOME_RETRY, 0});
+    ++settled.tags.first;
+  }
+  if (settled.tags.first <= settled.tags.last)
+    forward_in_turn({settled.tags, v1::OUTCOME_RELEASE, 0});
+}
+
 // A returned message goes to the head of its queue. If it could use credit that the client granted
 // before returning it, a message that is always returned would starve all others.
-void Consumer::settle(const Settled& settled) {
+void Consumer::forward_in_turn(const Settled& settled) {
   const bool is_return =
-      settled.outcome == v1::OUTCOME_RELEASE || settled.outcome == v1::OUTCOME_REQUEUE;
+      settled.outcome != v1::OUTCOME_ACK && settled.outcome != v1::OUTCOME_REJECT;
   const bool has_unsent_credit =
       is_attached() && usable_credit() > 0 && held_.empty() && prefetch_ <= unsettled_;
   if (!is_return || (returns_.empty() && !has_unsent_credit)) return forward(settled);
@@ -175,6 +186,7 @@ void Consumer::write_held() {
     context_.link.on_delivered(number_, written.last, {start, context_.output.offset() - 1});
     if (!is_pre_settled_) {
       unsettled_ += written.count();
+      open_tags_.add(written);
     } else if (source_ != Source::kReplies) {
       unfinished_tag_ = written.last;
       if (written.count() > 1)
@@ -188,10 +200,11 @@ void Consumer::write_held() {
 bool Consumer::write_next(const DeliveredBatch& batch, std::uint64_t tag) {
   const std::uint32_t index = next_held_;
   const BodyView body = batch.messages().body_view(index);
-  const auto converted = context_.services.deliveries.convert(
-      batch.messages().header(index), body.view(),
-      {batch.redelivered(index), batch.delivery_count(index), batch.offset(index)},
-      context_.services.catalog.state(), context_.vhost);
+  const auto converted =
+      context_.services.deliveries.convert(batch.messages().header(index), body.view(),
+                                           {batch.redelivered(index), batch.delivery_count(index),
+                                            batch.retry_count(index), batch.offset(index)},
+                                           context_.services.catalog.state(), context_.vhost);
   context_.spend(kWorkPerConvertedByte * converted.work_bytes);
   const std::size_t bytes =
       converted.prefix.size() + converted.body.size() + converted.suffix.size();

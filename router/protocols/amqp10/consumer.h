@@ -30,13 +30,17 @@ class Consumer final : public OutgoingLink {
   Status start(const Attach& attach) override;
   void on_flow(const LinkFlow& flow) override;
   void on_delivery(DeliveredBatch batch);
-  /// Passes on the client's outcome for some deliveries.
-  void settle(const Settled& settled);
+  /// Passes on the client's outcome for some deliveries. OUTCOME_RETRY applies only to the oldest
+  /// unsettled one, and the others are released. A JMS client releases all that it has prefetched
+  /// when it closes, and the application has seen none of those.
+  void settle(Settled settled);
   /// Handles a cancellation by the broker.
   void on_cancelled(const v1::Error& reason);
 
   std::uint64_t memory_bytes() const override {
-    return Link::memory_bytes() + held_bytes_ + sizeof(Settled) * returns_.capacity();
+    constexpr std::uint64_t kRangeBytes = 64;
+    return Link::memory_bytes() + held_bytes_ + sizeof(Settled) * returns_.capacity() +
+           kRangeBytes * open_tags_.ranges().size();
   }
   void describe(v1::ChannelDescription& session) const override {
     session.set_consumers(session.consumers() + (is_subscribed_ ? 1 : 0));
@@ -59,6 +63,7 @@ class Consumer final : public OutgoingLink {
   };
 
   void consume(v1::Request message);
+  void forward_in_turn(const Settled& settled);
   void forward(const Settled& settled);
   void advance() override;
   Step wind_down() override;
@@ -85,7 +90,8 @@ class Consumer final : public OutgoingLink {
   Source source_ = Source::kQueue;
   std::uint64_t number_ = 0;  // the consumer's, or 0 until it has started
   bool is_subscribed_ = false;
-  std::uint64_t unsettled_ = 0;       // at the client
+  std::uint64_t unsettled_ = 0;       // at the client, or in `returns_`
+  RangeSet open_tags_;                // the deliveries for which the client has sent no outcome
   std::uint64_t unfinished_tag_ = 0;  // see settle_unfinished()
   std::uint32_t prefetch_ = 0;        // as last sent
   bool awaits_pause_ = false;

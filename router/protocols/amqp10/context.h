@@ -71,6 +71,7 @@ struct Context : WireContext {
   /// The largest frame that the client accepts.
   std::uint32_t max_frame_bytes = 512;
   bool replacing_token = false;
+  bool has_ignored_annotations = false;          // which is logged once
   std::map<std::uint64_t, Consumer*> consumers;  // by consumer number
 
   LinkQueue runnable;

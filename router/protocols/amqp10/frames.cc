@@ -15,8 +15,9 @@ Result<std::optional<Frame>> peek_frame(InputBuffer& input, std::size_t max_byte
   const std::uint64_t type = fields.number(1);
   const auto channel = static_cast<std::uint16_t>(fields.number(2));
   if (size > max_bytes) {
-    return Status(Code::kFrameError,
-                  fmt::format("a frame has {} bytes, but the limit is {}", size, max_bytes));
+    return Status(
+        Code::kFrameError,
+        fmt::format("frame size ({} bytes) > maximum frame size ({} bytes)", size, max_bytes));
   }
   if (body_offset < kFrameHeaderBytes || body_offset > size || type > 1)
     return Status(Code::kFrameError, "a frame's header is malformed");

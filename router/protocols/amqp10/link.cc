@@ -16,6 +16,7 @@ Result<Attach> Attach::parse(const Value& performative) {
       .handle = fields.required_number(1),
       .client_receives = receives,
       .settle_mode = static_cast<std::uint8_t>(std::min(fields.number(3).value_or(2), 2u)),
+      .receiver_settle_mode = static_cast<std::uint8_t>(std::min(fields.number(4).value_or(0), 1u)),
       .node = node,
       .client_node = fields[receives ? 6 : 5],
       .address = terminus.bytes(0),
@@ -34,6 +35,14 @@ Result<rabbitmq::Address> Attach::parsed_address() const {
   return parsed;
 }
 
+bool Attach::wants(std::string_view capability) const {
+  const Value capabilities = Composite(node)[client_receives ? 10 : 6];
+  bool found = capabilities.bytes() == capability;
+  for (Value::Elements each = capabilities.elements(); !found && !each.at_end();)
+    found = each.next().bytes() == capability;
+  return found;
+}
+
 Link::Link(Context& context, Channel& channel, const Attach& attach)
     : context_(context),
       channel_(channel),
@@ -42,6 +51,7 @@ Link::Link(Context& context, Channel& channel, const Attach& attach)
       name_(attach.name),
       client_receives_(attach.client_receives),
       settle_mode_(attach.settle_mode),
+      receiver_settle_mode_(attach.receiver_settle_mode),
       is_dynamic_(attach.is_dynamic) {
   Encoder(termini_.emplace()).copy(attach.node).copy(attach.client_node);
 }
@@ -80,7 +90,9 @@ void Link::write_attach(bool is_refused, std::string_view queue) {
   context_.output.frame(channel_.number(), Descriptor::kAttach, [&](Encoder& fields) {
     fields.string(name_).uint(handle_).boolean(/*role: receiver*/ !client_receives_);
     // The broker settles first, and never mixes settled and unsettled deliveries.
-    fields.ubyte(client_receives_ ? is_pre_settled_ : settle_mode_).ubyte(0);
+    fields.ubyte(client_receives_ ? is_pre_settled_ : settle_mode_);
+    // Nothing is left to settle on a pre-settled link, so the client's mode is as good as any.
+    fields.ubyte(client_receives_ && is_pre_settled_ ? receiver_settle_mode_ : 0);
     if (client_receives_) {
       append_node(fields);
       fields.copy(client_node).null().null().uint(/*initial delivery count*/ 0);
@@ -123,17 +135,20 @@ bool Link::fails_with(const v1::Reply& reply) {
 
 // ---- detaching
 
-void Link::begin_closing() {
-  if (!is_closing()) state_ = State::kClosing;
+void Link::begin_closing(bool in_order) {
+  if (!is_closing()) {
+    state_ = State::kClosing;
+    closes_in_order_ = in_order;
+  }
   has_abandoned_message_ |= channel_.is_sending(handle_);
   channel_.abandon(handle_);
   wake();
 }
 
-void Link::on_detach(bool closed) {
+void Link::on_detach(bool closed, bool has_error) {
   is_released_ = true;
   reports_closed_ = closed;
-  begin_closing();
+  begin_closing(!has_error);
 }
 
 void Link::fail(Status error) {
@@ -142,12 +157,12 @@ void Link::fail(Status error) {
   if (!error_.is_ok() || state_ == State::kDetached) return;
   if (error.code() == Code::kAccessRefused) channel_.fail(error);
   error_ = std::move(error);
-  begin_closing();
+  begin_closing(/*in_order=*/false);
 }
 
-void Link::stop() {
+void Link::stop(bool in_order) {
   is_released_ = is_stopped_ = true;
-  begin_closing();
+  begin_closing(in_order);
 }
 
 void Link::run() {

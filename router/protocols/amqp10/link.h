@@ -14,12 +14,16 @@ struct Attach {
   static Result<Attach> parse(const Value& performative);
   /// Parses `address`. Returns kInvalidField if it is invalid.
   Result<rabbitmq::Address> parsed_address() const;
+  /// Returns true if `node` lists the capability.
+  bool wants(std::string_view capability) const;
 
   std::string_view name;
   std::uint32_t handle;
   bool client_receives;
   /// 0 for unsettled, 1 for settled, and 2 for mixed.
   std::uint8_t settle_mode;
+  /// 0 if the receiver settles first, and 1 if it settles second.
+  std::uint8_t receiver_settle_mode;
   /// The terminus at the broker and at the client. Either is a source or a target.
   Value node;
   Value client_node;
@@ -56,12 +60,13 @@ class Link {
   /// Takes a transfer frame. An error detaches the link.
   virtual Status on_transfer(Composite& fields, std::string_view payload) = 0;
   /// `closed` is the frame's field, which the answer repeats.
-  void on_detach(bool closed);
+  void on_detach(bool closed, bool has_error);
   /// Detaches the link with `error`, unless it is already closing. As in RabbitMQ, a missing
   /// permission ends the whole session.
   void fail(Status error);
-  /// Closes the link without a detach frame, because its session or connection ends.
-  void stop();
+  /// Closes the link without a detach frame, because its session or connection ends. `in_order` is
+  /// true if the client has asked for that without an error.
+  void stop(bool in_order);
   void run();
 
   const std::string& name() const { return name_; }
@@ -80,6 +85,8 @@ class Link {
   LinkId id() const { return static_cast<LinkId>(channel_.number() << 8 | handle_); }
   void wake() { (runs_last() ? context_.runnable_last : context_.runnable).push(id()); }
   bool is_closing() const { return state_ >= State::kClosing; }
+  /// Returns true if the link is closing at its client's request, and without an error.
+  bool closes_in_order() const { return closes_in_order_; }
   /// Returns true if the link began to close before the last frame of a message was written.
   bool has_abandoned_message() const { return has_abandoned_message_; }
   /// Answers the attach frame, unless the link is closing. A dynamic node gets the address of
@@ -111,13 +118,14 @@ class Link {
  private:
   enum class State { kAttaching, kAttached, kClosing, kDetached };
 
-  void begin_closing();
+  void begin_closing(bool in_order);
   /// A refused link has no terminus at the broker.
   void write_attach(bool is_refused, std::string_view queue);
 
   const std::string name_;
   const bool client_receives_;
   const std::uint8_t settle_mode_;
+  const std::uint8_t receiver_settle_mode_;
   const bool is_dynamic_;
   /// The encoded Attach::node and Attach::client_node, until the attach frame has been answered.
   std::optional<std::string> termini_;
@@ -127,6 +135,7 @@ class Link {
   std::string dynamic_queue_;
   bool is_released_ = false;
   bool is_stopped_ = false;
+  bool closes_in_order_ = false;
   bool has_abandoned_message_ = false;
   bool reports_closed_ = true;
 };

@@ -8,6 +8,7 @@
 #include "common/crypto/base64.h"
 #include "common/json/objects/object_json.h"
 #include "common/names/reply_queue.h"
+#include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
 #include "router/base/errors.h"
 #include "router/base/url.h"
@@ -65,6 +66,27 @@ void append_binding(Encoder& to, const v1::BindingDescription& binding, bool nar
       }
     });
   });
+}
+
+/// Converts an error of the session core. RabbitMQ words some of them differently in a management
+/// response.
+Status management_error(const v1::Request& request, const v1::Error& error,
+                        std::string_view vhost) {
+  const Status common = rabbitmq::translate_error(error, vhost);
+  const v1::ErrorCause& cause = error.cause();
+  const auto worded = [&](const std::string& object, std::string_view problem) {
+    return Status(common.code(),
+                  fmt::format("{} in vhost {}{}", object, quoted_name(vhost), problem));
+  };
+  if (cause.reason() == Cause::NO_SUCH_OBJECT && request.queue_declare().passive())
+    return worded("queue " + quoted_name(request.queue_declare().name()), " not found");
+  if (cause.reason() == Cause::RESERVED_NAME && cause.arguments_size() == 2)
+    return worded(cause.arguments(0) + " " + cause.arguments(1),
+                  " starts with reserved prefix 'amq.'");
+  if (request.has_queue_purge() && common.code() == Code::kNotImplemented)
+    return worded("purge not supported by queue " + quoted_name(request.queue_purge().name()),
+                  "; " + common.message());
+  return common;
 }
 
 }  // namespace
@@ -156,7 +178,7 @@ Status ManagementCall::translate(std::string_view verb, std::string_view path, c
   const std::string_view kind = parts.empty() ? std::string_view() : parts[0];
   BodyReader entries(body);
   if (kind == "queues" && parts.size() > 1) {
-    if (parts[1].empty()) return bad_request("the queue's name is empty");
+    if (parts[1].empty()) return bad_request("declare queue with empty name not allowed");
     translate_queue(verb, parts, entries, context);
   } else if (kind == "exchanges" && parts.size() == 2 && verb == "PUT") {
     v1::ExchangeDeclare& declare = *request_.mutable_exchange_declare();
@@ -218,8 +240,9 @@ void ManagementCall::translate_queue(std::string_view verb, const std::vector<st
 }
 
 Status ManagementCall::translate_unbind(std::string_view location) {
-  const Status invalid = bad_request(fmt::format(
-      "{} is not the location of a binding; GET /bindings returns it", in_quotes(location)));
+  const Status invalid = bad_request(
+      fmt::format("bad binding path segment {}; GET /bindings returns a binding's location",
+                  in_quotes(location)));
   std::map<std::string_view, std::string> parts;
   for (const std::string_view part : split(location, ';')) {
     const std::size_t equals = part.find('=');
@@ -270,7 +293,7 @@ void ManagementCall::respond_with_error(const Status& error, const v1::ErrorCaus
 }
 
 void ManagementCall::on_reply(const v1::Reply& reply, const Context& context) {
-  const Status error = rabbitmq::translate_error(reply.error(), context.vhost);
+  const Status error = management_error(request_, reply.error(), context.vhost);
   // A responder checks in this way whether the requester's reply queue still exists.
   const bool is_exclusive =
       request_.queue_declare().passive() && error.code() == Code::kResourceLocked;
@@ -294,9 +317,9 @@ void ManagementCall::respond_with_queue(const v1::QueueDeclareOk& declared,
   respond(declared.created() ? 201 : 200, [&](Encoder& body) {
     body.map([&] {
       body.string("name").string(name_).string("vhost").string(context.vhost);
-      body.string("durable").boolean(queue->durable());
-      body.string("auto_delete").boolean(queue->auto_delete());
-      body.string("exclusive").boolean(queue->exclusive());
+      body.string("durable").wide_boolean(queue->durable());
+      body.string("auto_delete").wide_boolean(queue->auto_delete());
+      body.string("exclusive").wide_boolean(queue->exclusive());
       body.string("type").string(queue_type(*queue));
       body.string("arguments").table(queue->arguments());
       body.string("leader").string(node).string("replicas").strings({node});

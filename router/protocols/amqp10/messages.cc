@@ -9,12 +9,14 @@
 #include "common/base/utf8.h"
 #include "common/messages/expiry.h"
 #include "common/proto_helpers/error_cause.h"
+#include "common/rules/catalog_checks.h"
 #include "router/protocols/amqp10/errors.h"
 #include "router/protocols/amqp10/header_values.h"
 #include "router/protocols/amqp10/section_reader.h"
 #include "router/protocols/amqp10/section_writer.h"
 #include "router/rabbitmq/properties.h"
 #include "router/rabbitmq/rules.h"
+#include "router/rabbitmq/wording.h"
 
 namespace segue::router::amqp10 {
 
@@ -36,7 +38,9 @@ Result<rabbitmq::Address> address_in(const Value& properties) {
   }
   Result<rabbitmq::Address> address = rabbitmq::parse_address(to.bytes());
   if (address) return address;
-  return Status(Code::kPreconditionFailed, "bad 'to' address: " + address.status().message());
+  return Status(Code::kPreconditionFailed,
+                fmt::format("bad 'to' address string: {}; {}", printable(to.bytes().substr(0, 255)),
+                            address.status().message()));
 }
 
 Status read_cc_keys(const Value& keys, v1::MessageHeader& header) {
@@ -160,9 +164,13 @@ Status PublishConverter::check_header(const Session& session) const {
   if (!error) return {};
   // The TTL and the delivery time are valid, so only a user-id can fail a precondition.
   const Code code = code_from_number(error->code());
-  const bool ends_only_link =
-      code == Code::kPreconditionFailed || error->cause().reason() == Cause::INTERNAL_EXCHANGE;
-  return Status(ends_only_link ? kPublishRefused : code, error->text());
+  const std::string text =
+      rabbitmq::error_text(error->cause(), error->text(), session.identity().vhost);
+  if (error->cause().reason() == Cause::INTERNAL_EXCHANGE)
+    return Status(kPublishRefused,
+                  fmt::format("forbidden to publish to internal {} in vhost {}",
+                              error->cause().arguments(0), quoted_name(session.identity().vhost)));
+  return Status(code == Code::kPreconditionFailed ? kPublishRefused : code, text);
 }
 
 DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
@@ -219,8 +227,10 @@ void DeliveryConverter::convert_header(const CatalogState& catalog, std::string_
   uses_catalog_ = count.uses_catalog;
 
   prefix_.clear();
-  append_header_section(prefix_, properties, is_first, count.value);
-  writer.append_annotations(prefix_, history_.offset.has_value());
+  // The standard forbids that `released` raises the header's count.
+  append_header_section(prefix_, properties, is_first,
+                        count.value - std::min(count.value, history_.retry_count));
+  writer.append_annotations(prefix_, history_.delivery_count, history_.offset.has_value());
   offset_at_ = prefix_.size() - 8;
   writer.append_properties(prefix_, mqtt_exchange_);
   writer.append_application_properties(prefix_);

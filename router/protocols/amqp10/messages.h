@@ -64,6 +64,7 @@ class DeliveryConverter {
   struct History {
     bool redelivered;
     std::uint32_t delivery_count;
+    std::uint32_t retry_count;
     std::optional<std::uint64_t> offset;
 
     bool operator==(const History&) const = default;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/names/reply_queue.h"
+#include "common/rules/catalog_checks.h"
 #include "router/base/errors.h"
 #include "router/protocols/amqp10/errors.h"
 #include "router/rabbitmq/rules.h"
@@ -14,7 +15,8 @@ namespace segue::router::amqp10 {
 
 Status Publisher::start(const Attach& attach) {
   if (attach.node.descriptor() == Descriptor::kCoordinator)
-    return unsupported("transactions", "wait for the outcome of each message");
+    return Status(Code::kNotImplemented,
+                  "Transactions not supported; wait for the outcome of each message");
   if (attach.is_dynamic) {
     declare_dynamic_queue([this](const std::string& queue) {
       target_ = {"", queue};
@@ -38,9 +40,11 @@ Status Publisher::check_target() {
   header.set_exchange(target_->exchange);
   header.set_routing_key(target_->routing_key);
   if (const auto error = context_.services.core.check_publish(*session, header)) {
-    const Status refusal = rabbitmq::translate_error(*error, context_.vhost);
-    const bool is_internal = error->cause().reason() == Cause::INTERNAL_EXCHANGE;
-    return is_internal ? Status(kPublishRefused, refusal.message()) : refusal;
+    if (error->cause().reason() != Cause::INTERNAL_EXCHANGE)
+      return rabbitmq::translate_error(*error, context_.vhost);
+    return Status(kPublishRefused,
+                  fmt::format("forbidden to publish to internal {} in vhost {}",
+                              error->cause().arguments(0), quoted_name(context_.vhost)));
   }
   if (!target_is_deleted()) {
     accept();
@@ -79,7 +83,8 @@ Status Publisher::on_message(Delivery delivery, BodyView message) {
   context_.spend(kWorkPerConvertedByte * converted->work_bytes);
   context_.batches.add(id(), first_number_ + pending_.size(), converted->header,
                        message.narrowed_to(converted->body),
-                       /*needs_sync=*/converted->durable || !delivery.is_settled);
+                       /*needs_sync=*/converted->durable || !delivery.is_settled,
+                       /*waits_for_space=*/delivery.is_settled);
   pending_.push_back({delivery});
   last_message_bytes_ = kMessageCost + message.size();
   return {};

@@ -102,12 +102,14 @@ void SectionWriter::encode_changed_headers(Encoder& to, const EncodeKey& encode_
   }
 }
 
-void SectionWriter::append_annotations(std::string& to, bool has_offset) const {
+void SectionWriter::append_annotations(std::string& to, std::uint32_t delivery_count,
+                                       bool has_offset) const {
   const bool has_new_type = current_.type() != implied_.type();
   const auto is_set_here = [&](std::string_view name) {
     return name == "x-exchange" || name == "x-routing-key" ||
            (has_offset && name == kStreamOffset) || (has_new_type && name == kTypeAnnotation) ||
-           name == kDeathsAnnotation || (is_dead_letter() && name == "x-death");
+           name == kDeathsAnnotation || name == "x-death" ||
+           (delivery_count > 0 && name == kDeliveryCountHeader);
   };
   Encoder map(to);
   map.described(Descriptor::kMessageAnnotations).map([&] {
@@ -130,6 +132,7 @@ void SectionWriter::append_annotations(std::string& to, bool has_offset) const {
     if (has_new_type && !current_.type().empty())
       map.symbol(kTypeAnnotation).string(current_.type());
     if (is_dead_letter()) encode_deaths(map.symbol(kDeathsAnnotation), *deaths_);
+    if (delivery_count > 0) map.symbol(kDeliveryCountHeader).signed_long(delivery_count);
     map.symbol("x-exchange").string(header_.exchange());
     map.symbol("x-routing-key").string(header_.routing_key());
     if (has_offset) map.symbol(kStreamOffset).fixed(0x81, 0, 8);

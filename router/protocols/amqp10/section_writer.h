@@ -21,8 +21,9 @@ class SectionWriter {
 
   /// Returns true if a queue has dead-lettered the message since it was published.
   bool is_dead_letter() const { return deaths_ != nullptr; }
-  /// With `has_offset`, the section ends in 8 bytes for the value of x-stream-offset.
-  void append_annotations(std::string& to, bool has_offset) const;
+  /// A `delivery_count` above 0 becomes x-delivery-count. With `has_offset`, the section ends in 8
+  /// bytes for the value of x-stream-offset.
+  void append_annotations(std::string& to, std::uint32_t delivery_count, bool has_offset) const;
   /// MQTT's Response Topic becomes an address of `mqtt_exchange`.
   void append_properties(std::string& to, std::string_view mqtt_exchange) const;
   void append_application_properties(std::string& to) const;

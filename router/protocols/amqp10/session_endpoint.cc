@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <set>
 
 #include "common/messages/expiry.h"
 #include "router/protocols/amqp10/consumer.h"
@@ -14,6 +15,8 @@ namespace segue::router::amqp10 {
 
 namespace {
 
+constexpr std::string_view kDeliveryTimeAnnotation = "x-opt-delivery-time";
+
 /// What a receiver's delivery state does with the message.
 struct Settlement {
   v1::Outcome outcome;
@@ -24,11 +27,11 @@ struct Settlement {
 std::optional<Settlement> settlement_of(const Value& state, std::int64_t now_ms) {
   if (state.descriptor() == Descriptor::kAccepted) return Settlement{v1::OUTCOME_ACK};
   if (state.descriptor() == Descriptor::kRejected) return Settlement{v1::OUTCOME_REJECT};
-  if (state.descriptor() == Descriptor::kReleased) return Settlement{v1::OUTCOME_RELEASE};
+  if (state.descriptor() == Descriptor::kReleased) return Settlement{v1::OUTCOME_RETRY};
   if (state.descriptor() != Descriptor::kModified) return std::nullopt;
   Composite modified(state);
   if (modified.flag(/*undeliverable here*/ 1)) return Settlement{v1::OUTCOME_REJECT};
-  const auto due_ms = static_cast<std::int64_t>(modified[2].find("x-opt-delivery-time").number());
+  const auto due_ms = static_cast<std::int64_t>(modified[2].find(kDeliveryTimeAnnotation).number());
   // Only a requeue can be delayed. A node would ignore one with too long a delay.
   if (due_ms > now_ms) {
     return Settlement{v1::OUTCOME_REQUEUE,
@@ -36,6 +39,26 @@ std::optional<Settlement> settlement_of(const Value& state, std::int64_t now_ms)
   }
   return Settlement{modified.flag(/*delivery failed*/ 0) ? v1::OUTCOME_REQUEUE
                                                          : v1::OUTCOME_RELEASE};
+}
+
+/// Returns true if the state has annotations that settlement_of() does not use.
+bool has_ignored_annotations(const Value& state) {
+  if (state.descriptor() != Descriptor::kModified) return false;
+  for (Value::Elements entries = Composite(state)[2].elements(); !entries.at_end();
+       entries.next()) {
+    if (entries.next().bytes() != kDeliveryTimeAnnotation) return true;
+  }
+  return false;
+}
+
+Status check_supported(const Attach& attach) {
+  if (attach.is_resumed)
+    return Status(Code::kNotImplemented,
+                  "Link recovery not supported; attach a link without unsettled deliveries");
+  // As a queue, it would divide its messages among the subscribers.
+  if (attach.is_dynamic && attach.wants("temporary-topic"))
+    return unsupported("temporary topics", "bind a temporary queue to an exchange");
+  return {};
 }
 
 }  // namespace
@@ -59,6 +82,7 @@ Result<Step> SessionEndpoint::on_frame(const Frame& frame) {
   Composite fields(frame.performative);
   if (type == Descriptor::kEnd) {
     is_released_ = true;
+    stop(/*in_order=*/fields[0].is_null());
   } else if (is_stopped_) {
     return Step::kDone;  // the client has not seen the end frame yet
   } else if (type == Descriptor::kTransfer) {
@@ -73,7 +97,8 @@ Result<Step> SessionEndpoint::on_frame(const Frame& frame) {
   } else if (type == Descriptor::kDetach) {
     // Like RabbitMQ, ignore a repeated detach.
     Link* const link = find(fields.required_number(0));
-    if (link != nullptr && !link->is_released()) link->on_detach(fields.flag(1));
+    if (link != nullptr && !link->is_released())
+      link->on_detach(fields.flag(1), !fields[2].is_null());
   } else {
     return Status(kDecodeError, "a frame has an unknown performative");
   }
@@ -95,9 +120,8 @@ Result<Step> SessionEndpoint::on_attach(const Value& performative) {
   }
   context_.spend(kWorkPerConvertedByte * performative.encoded().size());
   Link& link = *(links_[attach.handle] = make_link(attach));
-  Status started = attach.is_resumed
-                       ? unsupported("resumed links", "attach a link without unsettled deliveries")
-                       : link.start(attach);
+  Status started = check_supported(attach);
+  if (started) started = link.start(attach);
   if (!started) link.fail(std::move(started));
   return Step::kDone;
 }
@@ -169,8 +193,20 @@ Status SessionEndpoint::on_disposition(Composite& fields) {
     return static_cast<std::uint64_t>(std::max<std::int64_t>(tag, 0));
   };
   channel_.tags.mark_range({as_tag(first_tag), as_tag(last_tag)}, settlement->outcome);
-  for (const DeliveryTags::Run& run : channel_.tags.take_marked())
+  std::set<std::uint64_t> retrying;  // the consumers that already had a delivery in this frame
+  for (DeliveryTags::Run& run : channel_.tags.take_marked()) {
+    if (run.outcome == v1::OUTCOME_RETRY && !retrying.insert(run.consumer).second)
+      run.outcome = v1::OUTCOME_RELEASE;
     context_.consumers.at(run.consumer)->settle({run.tags, run.outcome, settlement->delay_ms});
+  }
+  if (has_ignored_annotations(state) && !std::exchange(context_.has_ignored_annotations, true)) {
+    context_.services.log.warn(
+        "amqp10_annotations_ignored",
+        {{"session", context_.link.id()},
+         {"address", context_.socket.address()},
+         {"advice",
+          "an outcome's annotations are not stored; read x-delivery-count, or publish a copy"}});
+  }
   if (is_settled) return {};
   context_.output.frame(channel_.number(), Descriptor::kDisposition, [&](Encoder& answer) {
     answer.boolean(/*role: receiver*/ false)
@@ -195,14 +231,14 @@ void SessionEndpoint::run(std::uint32_t handle) {
   continue_ending();
 }
 
-void SessionEndpoint::stop() {
+void SessionEndpoint::stop(bool in_order) {
   if (std::exchange(is_stopped_, true)) return;
-  for (const auto& [handle, link] : links_) link->stop();
+  for (const auto& [handle, link] : links_) link->stop(in_order);
 }
 
 void SessionEndpoint::continue_ending() {
   if (!is_released_ && !channel_.failure) return;
-  stop();
+  stop(/*in_order=*/false);
   if (!links_.empty() || std::exchange(has_sent_end_, true)) return;
   context_.output.frame(channel_.number(), Descriptor::kEnd, [&](Encoder& fields) {
     append_error(fields, channel_.failure.value_or(Status()));

@@ -26,8 +26,8 @@ class SessionEndpoint {
   Result<Step> on_frame(const Frame& frame);
   /// Runs a link, if it still exists.
   void run(std::uint32_t handle);
-  /// Closes the links without further frames, because the connection ends.
-  void stop();
+  /// Closes the links without further frames, because the connection ends. See Link::stop().
+  void stop(bool in_order);
 
   /// Returns null if there is no such link.
   Link* find(std::uint32_t handle) const;

@@ -13,7 +13,6 @@ namespace {
 // The positions of a source's fields.
 constexpr std::size_t kDistributionMode = 6;
 constexpr std::size_t kFilters = 7;
-constexpr std::size_t kCapabilities = 10;
 
 constexpr std::pair<std::string_view, std::string_view> kArgumentsOfFilters[] = {
     {"rabbitmq:stream-offset-spec", kStreamOffset},
@@ -24,12 +23,7 @@ constexpr std::pair<std::string_view, std::string_view> kArgumentsOfFilters[] = 
 }  // namespace
 
 bool wants_reply_queue(const Attach& attach) {
-  constexpr std::string_view kCapability = "rabbitmq:volatile-queue";
-  const Value capabilities = Composite(attach.node)[kCapabilities];
-  bool found = capabilities.bytes() == kCapability;
-  for (Value::Elements each = capabilities.elements(); !found && !each.at_end();)
-    found = each.next().bytes() == kCapability;
-  return attach.is_dynamic && found;
+  return attach.is_dynamic && attach.wants("rabbitmq:volatile-queue");
 }
 
 Status read_source_options(const Attach& attach, bool is_stream, v1::Consume& consume) {

@@ -297,7 +297,7 @@ Encoder& Encoder::copy(const Value& value) {
 Encoder& Encoder::field(const v1::FieldValue& value) {
   switch (value.kind_case()) {
     case v1::FieldValue::kBoolValue:
-      return boolean(value.bool_value());
+      return wide_boolean(value.bool_value());
     case v1::FieldValue::kIntValue:
       return signed_long(value.int_value());
     case v1::FieldValue::kDoubleValue:

@@ -173,6 +173,8 @@ class Encoder {
 
   Encoder& null() { return fixed(0x40, 0, 0); }
   Encoder& boolean(bool value) { return fixed(value ? 0x41 : 0x42, 0, 0); }
+  /// Appends a boolean in two bytes, as RabbitMQ does in maps. Its JavaScript client needs that.
+  Encoder& wide_boolean(bool value) { return fixed(0x56, value ? 1 : 0, 1); }
   Encoder& ubyte(std::uint8_t value) { return fixed(0x50, value, 1); }
   Encoder& ushort(std::uint16_t value) { return fixed(0x60, value, 2); }
   Encoder& uint(std::uint32_t value);

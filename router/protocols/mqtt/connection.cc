@@ -350,7 +350,7 @@ Violation Connection::on_disconnect(const Ack& packet) {
     if (expiry != 0) expiry = granted_expiry(context_.services.config.mqtt, property->number);
   }
   if (packet.reason == Reason::kSuccess) will_.reset();
-  close_gracefully();
+  close_gracefully(is_error(packet.reason));
   return {};
 }
 

@@ -197,6 +197,8 @@ void Connection::on_session_closed(const v1::Close& close) {
     context_.fail(Status(code, rabbitmq::error_text(close.cause(), close.text(), context_.vhost)));
   } else if (reason == Cause::NO_VHOST_ACCESS || reason == Cause::NO_SUCH_VHOST) {
     context_.fail(vhost_refused(context_.vhost));
+  } else if (is_temporary(code) || code == Code::kConnectionForced) {
+    context_.fail(Status(code, close.text()));  // "Bad CONNECT" would blame the client
   } else {
     context_.fail(code == Code::kAccessRefused ? login_refused(context_.user)
                                                : Status(kBadConnect, close.text()));

@@ -52,7 +52,8 @@ void Publisher::publish(std::string_view header, BodyView body, const std::strin
   const bool is_awaited = receipt != nullptr || origin == Origin::kTransaction;
   context_.batches.add(is_awaited ? kAwaitedChannel : kUnawaitedChannel,
                        context_.receipts.add_publish(), header, body,
-                       /*needs_sync=*/is_awaited || origin == Origin::kPersistentSend);
+                       /*needs_sync=*/is_awaited || origin == Origin::kPersistentSend,
+                       /*waits_for_space=*/!is_awaited);
   context_.receipts.add(receipt);
 }
 

@@ -229,7 +229,8 @@ Status Subscriptions::unsubscribe(const Frame& frame) {
                               description_of(name)));
   }
   const std::uint64_t consumer = found->second;
-  const Subscription& subscription = consumers_.at(consumer);
+  Subscription& subscription = consumers_.at(consumer);
+  subscription.is_unsubscribed = true;
   const bool deletes_queue = subscription.topic && is_durable(frame) &&
                              subscription_queue(frame, *subscription.topic) == subscription.queue;
   const Callback done = receipt_for(frame, context_.receipts);
@@ -283,10 +284,11 @@ void Subscriptions::end(std::uint64_t consumer) {
 void Subscriptions::release_ended() {
   for (const std::uint64_t consumer : std::exchange(ended_, {})) {
     const auto entry = consumers_.extract(consumer);
-    for (const auto& [first, last] : entry.mapped().unsettled.ranges()) {
-      context_.link.settle(consumer, {first, last}, v1::OUTCOME_REQUEUE, /*unseen=*/true);
-      --unsettled_ranges_;
-    }
+    std::vector<DeliveryTags::Run> runs;
+    for (const auto& [first, last] : entry.mapped().unsettled.ranges())
+      runs.push_back({consumer, {first, last}, last});
+    unsettled_ranges_ -= runs.size();
+    context_.link.return_unsettled(runs, /*in_order=*/entry.mapped().is_unsubscribed);
   }
 }
 

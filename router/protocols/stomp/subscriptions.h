@@ -61,6 +61,7 @@ class Subscriptions {
     std::uint64_t tag_offset = 0;
     RangeSet unsettled = {};
     bool cancelling = false;
+    bool is_unsubscribed = false;  // the client has ended it
   };
   using Callback = std::function<void()>;
 

@@ -106,7 +106,10 @@ void ClientServer::on_message(WireMessage& message) {
 }
 
 void ClientServer::on_session_frame(Session& session, SharedBytes bodies) {
-  if (frame_.has_close()) return session.drop(Status(Code::kOk, "closed by the client"));
+  if (frame_.has_close()) {
+    if (frame_.close().code() < kFirstErrorCode) session.set_closed_in_order();
+    return session.drop(Status(Code::kOk, "closed by the client"));
+  }
   if (frame_.has_heartbeat()) return;
   session.wake();
   if (!session.open()) return session.close(Code::kFrameError, "frame sent before HelloOk");

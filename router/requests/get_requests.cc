@@ -1,0 +1,58 @@
+#include "router/requests/get_requests.h"
+
+#include <utility>
+
+#include "router/catalog/access.h"
+
+namespace segue::router {
+
+namespace {
+
+constexpr Duration kMaxWaitForPublish = std::chrono::seconds(1);
+
+}  // namespace
+
+void GetRequests::get(const RequestContext& context, const Session& session,
+                      const v1::Get& request) {
+  const auto queue = lookup_.usable(context, request.queue());
+  if (!queue) return context.fail(queue.status(), request.queue());
+  const std::uint64_t mark = publishes_.shards().mark();
+  // Check this first, because the publish may be confirmed before the empty reply is handled.
+  if (!publishes_.is_publishing(session, **queue, mark))
+    return gets_.get(context, **queue, request.no_ack());
+  const auto on_reply = [this,
+                         waiting = Waiting{context, request, mark, time_.now + kMaxWaitForPublish}](
+                            v1::Reply& reply, const SharedBytes* body) {
+    if (reply.has_error() || reply.get_ok().found())
+      return waiting.context.reply(std::move(reply), body);
+    waiting_.push_back(waiting);
+  };
+  gets_.get(context.with_reply(on_reply), **queue, request.no_ack());
+}
+
+bool GetRequests::try_again(Waiting& waiting) {
+  const RequestContext& context = waiting.context;
+  const Session* const session = sessions_.find(context.session());
+  if (session == nullptr || session->ended()) return true;
+  const bool may_wait = time_.now < waiting.deadline;
+  const std::uint64_t granted = session->ledger()->granted_bytes();
+  if (may_wait && std::exchange(waiting.checked_at_bytes, granted) == granted) return false;
+  const auto queue = lookup_.usable(context, waiting.request.queue());
+  if (queue && may_wait && publishes_.is_publishing(*session, **queue, waiting.mark)) return false;
+  const Status allowed =
+      queue ? check_read_access(lookup_.catalog().state().users(), session->principal(), **queue)
+            : queue.status();
+  if (allowed) {
+    gets_.get(context, **queue, waiting.request.no_ack());
+  } else {
+    context.fail(allowed, waiting.request.queue());
+  }
+  return true;
+}
+
+void GetRequests::end_iteration() {
+  for (auto waiting = waiting_.begin(); waiting != waiting_.end();)
+    waiting = try_again(*waiting) ? waiting_.erase(waiting) : std::next(waiting);
+}
+
+}  // namespace segue::router

@@ -1,0 +1,48 @@
+#pragma once
+
+#include <cstdint>
+#include <list>
+
+#include "router/catalog/queue_lookup.h"
+#include "router/delivery/get_path.h"
+#include "router/publish/publish_path.h"
+#include "router/session/request_context.h"
+
+namespace segue::router {
+
+/// Passes Get requests to GetPath. If one finds its queue empty while an earlier publish of the
+/// same session to that queue is being stored, it waits up to a second for that publish and asks
+/// again. Not thread-safe.
+class GetRequests {
+ public:
+  /// The references must outlive this object.
+  GetRequests(const QueueLookup& lookup, GetPath& gets, const PublishPath& publishes,
+              SessionTable& sessions, const LoopTime& time)
+      : lookup_(lookup), gets_(gets), publishes_(publishes), sessions_(sessions), time_(time) {}
+
+  void get(const RequestContext& context, const Session& session, const v1::Get& request);
+  /// Repeats the requests whose wait has ended.
+  void end_iteration();
+
+ private:
+  struct Waiting {
+    RequestContext context;
+    v1::Get request;
+    std::uint64_t mark;  // see InflightPublishes::mark()
+    TimePoint deadline;
+    /// The session's PublishLedger::granted_bytes() at the last check. It grows with each outcome.
+    std::uint64_t checked_at_bytes = 0;
+  };
+
+  /// Returns true if the request needs no further attention.
+  bool try_again(Waiting& waiting);
+
+  const QueueLookup& lookup_;
+  GetPath& gets_;
+  const PublishPath& publishes_;
+  SessionTable& sessions_;
+  const LoopTime& time_;
+  std::list<Waiting> waiting_;
+};
+
+}  // namespace segue::router
