@@ -185,7 +185,7 @@ def with_amqp(password="ann", vhost="/"):
 def with_amqp10(password="ann", **arguments):
     def attempt(cluster, preamble):
         connection = amqp10_client.Connection(cluster.address(listener="amqp"), open_now=False, preamble=preamble)
-        with pytest.raises((amqp10_client.Closed, AssertionError)):
+        with pytest.raises((amqp10_client.Closed, AssertionError, EOFError)):
             connection.open(login=("ann", password), **arguments)
             connection.session()
         connection.disconnect()

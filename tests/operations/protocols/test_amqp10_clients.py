@@ -233,8 +233,8 @@ def test_proton_logs_in_with_a_certificate(broker, queue):
 def test_proton_reports_a_wrong_password_and_a_wrong_virtual_host(broker, queue):
     with pytest.raises(ConnectionException, match="amqp:unauthorized-access"):
         open_connection(broker, password="wrong")
-    with pytest.raises(ConnectionException, match="missing"):
-        open_connection(broker, vhost="missing").create_sender(queue)
+    with pytest.raises(ConnectionException):
+        open_connection(broker, vhost="missing")
     with contextlib.closing(open_connection(broker, vhost="/")) as other:
         with pytest.raises(LinkDetached, match="amqp:not-found"):
             other.create_receiver(queue)

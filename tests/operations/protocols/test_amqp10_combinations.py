@@ -399,7 +399,8 @@ def test_only_a_failed_delivery_counts_towards_the_delivery_limit(broker, sessio
     queue, dead = with_dead_letters(broker, {"x-queue-type": "quorum", "x-delivery-limit": 1})
     publish(session, queue, ["poison"])
     receiver = attach(session, queue)
-    states = [RELEASED, Composite("modified"), RELEASED, FAILED, RELEASED, FAILED]
+    unfailed = Composite("modified")
+    states = [unfailed, unfailed, unfailed, FAILED, unfailed, FAILED]
     assert [take(receiver, 1, state)[0].header.delivery_count or 0 for state in states] == [0, 0, 0, 0, 1, 1]
     [letter] = take(attach(session, dead), 1)
     assert letter.annotations["x-first-death-reason"] == "delivery_limit" and receiver.drain(1) == []
@@ -431,7 +432,8 @@ def test_a_full_queue_rejects_messages_and_names_itself(broker, session):
     eventually(lambda: sender.send(message("fits")) == ACCEPTED)
 
 
-def test_a_full_virtual_host_rejects_messages_and_can_be_emptied_on_the_same_session(broker, open_session):
+def test_a_full_virtual_host_rejects_messages_and_can_be_emptied_on_the_same_session(make_cluster, open_session):
+    broker = make_cluster(nodes=1, settings={"timeouts": {"shard_unavailable_timeout": "500ms"}})
     broker.api("PUT", "vhosts/small", {"limits": {"max-bytes": 200_000}})
     address, session = f"/queues/{declare(broker, vhost='small')}", open_session(broker, vhost="small")
     sender, outcomes = session.sender(address), []

@@ -200,8 +200,8 @@ def test_a_router_that_stops_reports_the_outcomes_of_the_messages_that_it_has_ta
     broker.processes["r2"].terminate()
     broker.wait_for_log("r2", "event=router_stopping")
     # A client would take a failed SASL outcome for a wrong password, and stop reconnecting.
-    with pytest.raises((EOFError, ConnectionError)):
-        late.log_in()
+    late.open()
+    assert late.await_end().condition == "amqp:connection:forced"
     broker.resume("n2")
     assert [sender.outcome(number) for number in numbers] == [ACCEPTED] * 10
     assert sender.await_end().condition == "amqp:connection:forced"

@@ -1,4 +1,4 @@
-"""Applications match on RabbitMQ's error texts. This file pins every text of router/rabbitmq/wording.cc in full."""
+"""Applications match on RabbitMQ's error texts. This file pins every text of router/rabbitmq/wording.cc."""
 
 import pytest
 from pika import spec
@@ -8,7 +8,8 @@ from amqp_client import Closed, properties
 ADMIN = "admin", "secret of admin"
 APP = "app", "secret of app"
 LOCKED = ("RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'mine' in vhost '/'. It could be "
-          "originally declared on another connection.")
+          "originally declared on another connection or the exclusive property value does not match that of the "
+          "original declaration.")
 
 
 def refusal(action, *arguments, **options):
@@ -43,7 +44,7 @@ def test_refused_methods(connect, channel):
         (spec.Queue.Bind(queue="x", exchange="e"), "NOT_FOUND - no queue 'x' in vhost '/'"),
         (spec.Basic.Consume(queue="x"), "NOT_FOUND - no queue 'x' in vhost '/'"),
         (spec.Basic.Get(queue="{0}\\1"), "NOT_FOUND - no queue '{0}\\1' in vhost '/'"),
-        (spec.Queue.Purge(queue="x" * 81), f"NOT_FOUND - no queue '{'x' * 80}...' in vhost '/'"),
+        (spec.Queue.Purge(queue="x" * 200), f"NOT_FOUND - no queue '{'x' * 200}' in vhost '/'"),
         (spec.Exchange.Declare(exchange="x", type="direct", passive=True), "NOT_FOUND - no exchange 'x' in vhost '/'"),
         (spec.Queue.Bind(queue="q", exchange="x"), "NOT_FOUND - no exchange 'x' in vhost '/'"),
         (spec.Queue.Declare(queue="q"), differs("durable", "queue 'q'", "'false' but current is 'true'")),
@@ -52,22 +53,20 @@ def test_refused_methods(connect, channel):
         (spec.Queue.Declare(queue="ttl", durable=True, arguments={"x-message-ttl": 6}),
          differs("x-message-ttl", "queue 'ttl'", "'6' but current is '5'")),
         (spec.Queue.Declare(queue="ttl", durable=True),
-         differs("x-message-ttl", "queue 'ttl'", "none but current is the value '5'")),
+         differs("x-message-ttl", "queue 'ttl'", "none but current is the value '5' of type 'signedint'")),
         (spec.Queue.Declare(queue="q", durable=True, arguments={"x-dead-letter-exchange": ""}),
-         differs("x-dead-letter-exchange", "queue 'q'", "the value '' but current is none")),
+         differs("x-dead-letter-exchange", "queue 'q'", "the value '' of type 'longstr' but current is none")),
         (spec.Queue.Purge(queue="mine"), LOCKED),
+        (spec.Queue.Declare(queue="q", durable=True, exclusive=True), LOCKED.replace("mine", "q")),
         (spec.Queue.Delete(queue="mine"), LOCKED),
         (spec.Queue.Bind(queue="mine", exchange="e"), LOCKED),
         (spec.Queue.Delete(queue="q", if_empty=True), "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty"),
         (spec.Queue.Delete(queue="ttl", if_unused=True), "PRECONDITION_FAILED - queue 'ttl' in vhost '/' in use"),
         (spec.Exchange.Delete(exchange="e", if_unused=True), "PRECONDITION_FAILED - exchange 'e' in vhost '/' in use"),
         (spec.Exchange.Delete(exchange=""), "ACCESS_REFUSED - operation not permitted on the default exchange"),
-        (spec.Queue.Declare(queue="n", arguments={"x-single-active-consumer": "a"}),
-         "PRECONDITION_FAILED - invalid arg 'x-single-active-consumer' for queue 'n' in vhost '/': it is 'a'; it must "
-         "be true or false"),
         (spec.Exchange.Declare(exchange="n", type="direct", arguments={"alternate-exchange": 1}),
-         "PRECONDITION_FAILED - invalid arg 'alternate-exchange' for exchange 'n' in vhost '/': it is 1; it must be "
-         "the name of an exchange"),
+         "PRECONDITION_FAILED - invalid type 'signedint' for arg 'alternate-exchange' in exchange 'n' in vhost '/'; "
+         "it is 1; it must be the name of an exchange"),
         (spec.Queue.Declare(queue="amq.q"), "ACCESS_REFUSED - queue name 'amq.q' contains reserved prefix 'amq.*'"),
         (spec.Exchange.Declare(exchange="amq.e", type="direct"),
          "ACCESS_REFUSED - exchange name 'amq.e' contains reserved prefix 'amq.*'"),
@@ -78,12 +77,32 @@ def test_refused_methods(connect, channel):
         assert refusal(connection.channel().call, method) == text
 
 
+def test_invalid_queue_arguments(connect):
+    connection = connect()
+    for name, value, defect in [
+        ("x-single-active-consumer", "a", ": {unacceptable_type,longstr}"),
+        ("x-message-ttl", -1, ": {value_negative,-1}"),
+        ("x-message-ttl", "1", ': "expected integer, got longstr"'),
+        ("x-message-ttl", 2**40, f": {{value_too_large,{2**40}}}"),
+        ("x-expires", 0, ": {value_zero,0}"),
+        ("x-max-priority", 256, ": {max_value_exceeded,256}"),
+        ("x-overflow", "odd", ": invalid_overflow"),
+        ("x-queue-type", "odd", ": \"unsupported queue type 'odd'\""),
+        ("x-max-age", "1D", " of queue type rabbit_classic_queue"),
+    ]:
+        assert refusal(connection.channel().declare, "n", arguments={name: value}).startswith(
+            f"PRECONDITION_FAILED - invalid arg '{name}' for queue 'n' in vhost '/'{defect}; it is {value!r}; it must ")
+
+
 def test_refused_publishes(connect, channel):
     channel.call(spec.Exchange.Declare(exchange="e", type="direct", internal=True))
     for options, text in [
         ({"exchange": "x"}, "NOT_FOUND - no exchange 'x' in vhost '/'"),
         ({"exchange": "e"}, "ACCESS_REFUSED - cannot publish to internal exchange 'e' in vhost '/'"),
-        ({"encoded": properties(expiration="soon")}, "PRECONDITION_FAILED - invalid expiration 'soon'"),
+        *(({"encoded": properties(expiration=value)}, f"PRECONDITION_FAILED - invalid expiration '{value}': {defect}; "
+                                                      "it must be an integer from 0 to 315360000000 (milliseconds)")
+          for value, defect in {"soon": "no_integer", "-1": "{value_negative,-1}",
+                                "5s": '{leftover_string,"s"}'}.items()),
     ]:
         assert publish_refusal(connect(), **options) == text
 

@@ -270,7 +270,7 @@ def test_stomp(broker, name):
 
 @pytest.mark.parametrize("vhost", ["other", "missing"])
 def test_a_virtual_host_needs_a_permission(broker, vhost):
-    with pytest.raises(Closed, match="amqp:(not-allowed|unauthorized-access)"):
+    with pytest.raises(EOFError):
         with broker.connect("F", vhost) as connection:
             connection.session()
     with pytest.raises(Refused, match=f"Virtual host '{vhost}' access denied"):

@@ -107,9 +107,6 @@ def test_the_limits_of_a_virtual_host(site):
     with pytest.raises(Refused, match="max_bytes"):
         eventually(lambda: accepted.append(client.publish("/queue/q", "x" * 50_000)))
     assert site.channel.ready("q") == len(accepted)
-    hasty = site.connect()
-    hasty.send("SEND", "x" * 50_000, destination="/queue/q")
-    assert b"max_bytes" in hasty.wait_closed().body
     site.api("PUT", "vhosts/{}", {"limits": {"max-connections": 1}})
     with pytest.raises(Refused, match="^Bad CONNECT.*max_sessions"):
         site.connect()

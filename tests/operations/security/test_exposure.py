@@ -19,6 +19,8 @@ LOGINS, CERTIFICATES = {"require_login": True}, {"tls": {"require_client_certifi
 CASES = {
     "anonymous MQTT": ({"mqtt": EVERYWHERE}, {"mqtt": ANONYMOUS}, "anonymous_user"),
     "anonymous STOMP with TLS": ({"stomps": EVERYWHERE}, {"stomp": ANONYMOUS}, "anonymous_user"),
+    "anonymous AMQP": ({"amqp": EVERYWHERE}, {"amqp": ANONYMOUS}, "amqp.anonymous_user"),
+    "anonymous AMQP on loopback": ({"mqtt": EVERYWHERE}, {"amqp": ANONYMOUS}, None),
     "anonymous on loopback": ({"mqtt": LOCAL, "web_mqtt": LOCAL, "stomp": EVERYWHERE}, {"mqtt": ANONYMOUS}, None),
     "anonymous with certificates": ({"mqtts": EVERYWHERE}, {"mqtt": ANONYMOUS} | CERTIFICATES, None),
     "anonymous beside certificates": ({"mqtts": EVERYWHERE, "mqtt": EVERYWHERE}, {"mqtt": ANONYMOUS} | CERTIFICATES,

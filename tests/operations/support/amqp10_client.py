@@ -196,7 +196,7 @@ class Decoder:
         if code in (0xA0, 0xA1, 0xA3):
             return data if code == 0xA0 else data.decode() if code == 0xA1 else Symbol(data.decode())
         assert code in (0xC0, 0xC1, 0xE0), f"unknown type {code:#x}"
-        inner = Decoder(data)
+        inner = type(self)(data)
         count = inner.number(width)
         read = inner.constructor() if code == 0xE0 else inner.value
         items = [read() for _ in range(count)]
@@ -321,6 +321,7 @@ class Connection(Endpoint):
         self.input = self.socket.makefile("rb")
         self.sessions, self.remote_sessions = {}, {}  # by our channel, and by the broker's
         self.heartbeats = 0
+        self.error_texts = []  # of all endpoints, outcomes and management responses, in order
         self.max_frame_size = 2**32 - 1
         if open_now:
             self.open(**handshake)
@@ -374,14 +375,20 @@ class Connection(Endpoint):
         size, offset, _, channel = struct.unpack(">IBBH", head)
         assert size <= self.max_frame_size
         decoder = Decoder(self.input.read(size - 8)[offset * 4 - 8:])
-        return channel, decoder.value() if decoder.data else None, decoder.data[decoder.at:]
+        performative = decoder.value() if decoder.data else None
+        if performative:
+            performative.encoded = decoder.data[:decoder.at]
+        return channel, performative, decoder.data[decoder.at:]
 
     def dispatch(self):
         """Reads one frame and passes it to its endpoint."""
         channel, performative, payload = self.read_frame()
         if performative is None:
             self.heartbeats += 1
-        elif performative.kind == "close":
+            return
+        if error := performative.fields.get("state", performative).fields.get("error"):
+            self.error_texts.append(error.description or "")
+        if performative.kind == "close":
             self.on_close("connection", performative)
         elif performative.kind == "open" or performative.kind.startswith("sasl"):
             self.received.append(performative)
@@ -567,4 +574,7 @@ class Management:
     def request(self, method, path, body=None):
         """Returns the status code and the body of the response."""
         response = self.call(method, path, body)
-        return int(response.properties.subject), response.body
+        status = int(response.properties.subject)
+        if status >= 400:
+            self.sender.connection.error_texts.append(response.body)
+        return status, response.body

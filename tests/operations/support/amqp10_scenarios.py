@@ -24,13 +24,11 @@ INVALID, MISSING, UNSUPPORTED = "link amqp:invalid-field", "link amqp:not-found"
 
 # The tests state RabbitMQ's results. These are Segue's where they differ, under the reason for the difference.
 DIFFERENCES = {
-    "A cluster with users has no default user.": {"anonymous": "sasl 1"},
+    "A cluster with users has a default user only with amqp.anonymous_user.": {"anonymous": "sasl 1"},
     "Segue reports a failed handshake, where RabbitMQ only closes the socket.": {
         **dict.fromkeys(["unknown mechanism", "EXTERNAL without TLS", "malformed PLAIN", "open before login",
                          "response before init"], "sasl 1"),
         "begin before open": "connection amqp:illegal-state",
-        "unknown virtual host": "connection amqp:not-found",
-        "forbidden virtual host": "connection amqp:unauthorized-access",
         "too small frames": "connection amqp:invalid-field"},
     "Segue follows the specification, and RabbitMQ does not.": {
         "aborted delivery": ([b"next"], False),
@@ -52,6 +50,7 @@ DIFFERENCES = {
         "too short idle timeout": "begin",
         "flow from the future": "attach",
         "to q": ("accepted", "accepted"),
+        "to /topic/k": ("released", "accepted"),
         **dict.fromkeys(["sender that settles second", "unsettled on a settled link", "transfer that settles second",
                          "settled on an unsettled link"], "accepted"),
         **dict.fromkeys(["receiver that settles second", "unknown outcome"], "/queues/q"),
@@ -59,10 +58,13 @@ DIFFERENCES = {
         **dict.fromkeys(["queue without a body", "exclusive quorum queue"], 201),
         "unpaired link": "attach",
         "request before credit": "200"},
-    "The deprecated addresses of version 1 are refused, and a bare name never declares a queue.": {
-        **dict.fromkeys(["target /amq/queue/q", "target /exchange/amq.direct/k", "target /topic/k",
-                         "source /amq/queue/q", "source /topic/k"], INVALID),
-        **dict.fromkeys(["target new", "source new"], MISSING)},
+    "An address never declares a queue or a binding.": {
+        "source /topic/k": INVALID,
+        **dict.fromkeys(["target new", "source new", "target /queue/new", "source /queue/new"], MISSING)},
+    "An orderly close counts only against each consumer's oldest unsettled delivery.": {
+        "survivors of orderly closes": [b"1", b"2"]},
+    "A delivery that is released while an older one is unsettled may never have reached the application.": {
+        "survivors of releases": [b"1", b"2"]},
     "RabbitMQ ignores the option, so that the receiver consumes messages that it has not asked for.": {
         **dict.fromkeys(["queue browser", "JMS selector"], UNSUPPORTED),
         "offset of the wrong type": "link amqp:precondition-failed"},
@@ -141,6 +143,7 @@ class Site:
     def __init__(self, broker, address, api):
         self.broker, self.address, self.api_address, self.vhost = broker, address, api, uuid.uuid4().hex
         self.connections = []
+        self.errors = {}  # the result and the first error text of each case of check() that has one
         self.api("PUT", f"vhosts/{self.vhost}", {})
         self.session = self.connect().session()
         self.request = self.session.management().request
@@ -201,7 +204,12 @@ class Site:
     def check(self, cases, argument=None):
         """`cases` maps a name to an action and RabbitMQ's result. An action gets a new session, or `argument()`."""
         argument = argument or (lambda: self.connect().session())
-        observed = {case: result_of(lambda: action(argument())) for case, (action, _) in cases.items()}
+        observed = {}
+        for case, (action, _) in cases.items():
+            first = len(self.connections)
+            observed[case] = result_of(lambda: action(argument()))
+            if texts := [text for connection in self.connections[first:] for text in connection.error_texts]:
+                self.errors[case] = observed[case], texts[0]
         wrong = {case: (observed[case], "instead of", expected) for case, (_, result) in cases.items()
                  if observed[case] != (expected := self.expected(case, result))}
         assert not wrong, "\n".join(f"{case}: {problem}" for case, problem in wrong.items())
@@ -330,6 +338,7 @@ class Handshake:
 class Publishing:
     def test_targets(self, site):
         site.declare("a/b c+é")
+        site.declare("old")
         site.bind("amq.direct", "q", "k/é +")
         site.bind("amq.direct", "q", "")
         site.request("PUT", "/exchanges/inner", {"internal": True})
@@ -349,8 +358,11 @@ class Publishing:
             "/exchanges/": INVALID, "/exchanges//q": INVALID, "/exchanges/amq.default/q": INVALID,
             "/exchanges/amq.direct/a/b": INVALID, "/odd/q": INVALID,
             "/amq/queue/q": "accepted", "/exchange/amq.direct/k": "released", "/topic/k": "released", "new": "accepted",
+            "/queue/new": "accepted", "/queue/old": "accepted", "/amq/queue/none": MISSING,
+            "/exchange/amq.direct/k%2Fé +": "accepted", "/exchange/none/k": MISSING,
         }.items()} | {
             "transaction": (sending(None, target=Composite("coordinator")), UNSUPPORTED),
+            "temporary topic as a target": (sending(None, target=dynamic("target", "temporary-topic")), UNSUPPORTED),
             "resumed link": (sending("/queues/q", unsettled={b"1": None}), UNSUPPORTED),
             "sender that settles second": (sending("/queues/q", rcv_settle_mode=1), UNSUPPORTED),
             "sender without a source": (sending("/queues/q", source=None), "accepted"),
@@ -524,13 +536,15 @@ class Consuming:
         site.check({f"source {address}": (attaching(address), result) for address, result in {
             "/queues/q": "/queues/q", "/queues/a%2Fb": "/queues/a%2Fb", "q": "q", "/queues/none": MISSING,
             "/queues/private": "link amqp:resource-locked", "/queues/%zz": INVALID, "/exchanges/amq.direct/k": INVALID,
-            None: INVALID, "/amq/queue/q": "/amq/queue/q", "/topic/k": "/topic/k", "new": "new"}.items()} | {
+            None: INVALID, "/amq/queue/q": "/amq/queue/q", "/topic/k": "/topic/k", "new": "new",
+            "/queue/q": "/queue/q", "/queue/new": "/queue/new", "/amq/queue/a%2Fb": "/amq/queue/a%2Fb"}.items()} | {
             "no source": (attaching(None, source=None), INVALID),
             "receiver that settles second": (attaching("/queues/q", rcv_settle_mode=1), UNSUPPORTED),
             "settled receiver that settles second": (
                 attaching("/queues/q", snd_settle_mode=SETTLED, rcv_settle_mode=1), "/queues/q"),
             "unknown outcome": (source(address="/queues/q", outcomes=["odd"]), UNSUPPORTED),
             "dynamic source without a capability": (lambda session: source(dynamic=True)(session)[:12], UNSUPPORTED),
+            "temporary topic": (attaching(None, source=dynamic("source", "temporary-topic")), UNSUPPORTED),
             "queue browser": (source(address="/queues/q", distribution_mode="copy"), "/queues/q"),
             "JMS selector": (filtered({"jms-selector": Described(ULong(0x468C00000004), "a = 1")}), []),
         })
@@ -540,6 +554,9 @@ class Consuming:
             remote = site.session.receiver("/queues/q", snd_settle_mode=asked).remote
             assert remote.snd_settle_mode == effective and not remote.rcv_settle_mode
             assert remote.initial_delivery_count is not None
+        # The Go client asks for the mode "second" on a pre-settled link, and fails if the answer has another.
+        link = site.session.receiver("/queues/q", snd_settle_mode=SETTLED, rcv_settle_mode=1)
+        assert link.remote.rcv_settle_mode == 1
 
     def test_outcomes(self, site):
         site.declare("dead")
@@ -577,6 +594,29 @@ class Consuming:
             "undeliverable": (modified(delivery_failed=True, undeliverable_here=True), "rejected"),
             "modified annotations": (modified(message_annotations={"x-a": "b"}), (False, 0, "b")),
         }, lambda: None)
+
+    def test_what_counts_towards_the_delivery_limit(self, site):
+        def survivors(count, give_back):
+            def action(session):
+                name, dead = uuid.uuid4().hex, uuid.uuid4().hex
+                site.declare(dead)
+                site.declare(name, QUORUM | {"x-delivery-limit": 0, "x-dead-letter-exchange": "",
+                                             "x-dead-letter-routing-key": dead})
+                site.fill(name, count)
+                link = session.receiver(f"/queues/{name}", credit=count)
+                give_back(link, [link.receive() for _ in range(count)])
+                eventually(lambda: sum(site.request("GET", f"/queues/{each}")[1]["message_count"]
+                                       for each in (name, dead)) == count)
+                return sorted(bodies(site.take(name)))
+            return action
+
+        def release(link, deliveries):
+            for delivery in reversed(deliveries):
+                link.settle(delivery, RELEASED)
+
+        site.check({"survivors of orderly closes": (survivors(3, lambda link, _: link.close()), []),
+                    "survivors of a release": (survivors(1, release), []),
+                    "survivors of releases": (survivors(3, release), [])})
 
     def test_one_disposition_settles_a_range_across_links(self, site):
         site.declare("other")
@@ -855,6 +895,9 @@ class Management:
                 "consumer_count": 0}
             assert site.request("PUT", f"/queues/{kind}", {"arguments": arguments}) == (200, info)
             assert site.request("GET", f"/queues/{kind}") == (200, info)
+        # The JavaScript client understands only this encoding of a boolean.
+        response = site.session.management("raw").call("GET", "/queues/q").payload
+        assert b"durable\x56\x01" in response and b"exclusive\x56\x00" in response
         site.fill("q", 3)
         site.session.receiver("/queues/classic")
         assert site.request("GET", "/queues/classic")[1]["consumer_count"] == 1

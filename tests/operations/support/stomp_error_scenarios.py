@@ -141,6 +141,12 @@ CASES = {name: (login + data, answer) for login, table in ((b"", BEFORE_LOGIN), 
 
 def answer_to(site, data):
     """Returns the `message` of the first ERROR that `data` causes, and whether the connection survives."""
+    error, state = first_error(site, data)
+    return error and error["message"], state
+
+
+def first_error(site, data):
+    """Returns the first ERROR that `data` causes, or None, and whether the connection survives."""
     site.channel.declare("existing")
     client, errors, state = site.connect(connect=False), [], CLOSED
     # The last frame causes a receipt, or before a login an error.
@@ -150,7 +156,7 @@ def answer_to(site, data):
             received = client.receive()
             if received.command == "ERROR":
                 assert received.body and received["content-type"] == "text/plain", received
-                errors.append(received["message"])
-            if received.command == "RECEIPT" or errors[1:] == ["Illegal command"]:
+                errors.append(received)
+            if received.command == "RECEIPT" or [error["message"] for error in errors[1:]] == ["Illegal command"]:
                 state = OPEN
     return errors[0] if errors else None, state

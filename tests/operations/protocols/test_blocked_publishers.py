@@ -1,0 +1,336 @@
+"""Publishes that nobody awaits are held while there is no space, because a close would lose them unnoticed."""
+
+import contextlib
+import signal
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from pika import spec
+
+import amqp10_client
+import stomp_client
+from amqp_client import Closed, Connection, properties
+from build_settings import SANITIZED
+from cluster import eventually, running_cluster
+from queue_helpers import bodies, pending, publish, status, take
+from small_disks import on_disks  # noqa: F401 (a fixture)
+from tenant_checks import memory_mib
+
+TIMEOUT = 1  # timeouts.shard_unavailable_timeout, in seconds
+SETTINGS = {"timeouts": {"shard_unavailable_timeout": f"{TIMEOUT}s"}, "limits": {"max_unconfirmed": 20}}
+BODIES = [b"%d" % number for number in range(100)]  # more than a connection's window
+
+
+@pytest.fixture(scope="module")
+def broker():
+    with running_cluster(nodes=1, stomp=True, settings=SETTINGS) as cluster:
+        yield cluster
+
+
+def open_channel(cluster, vhost="/"):
+    return Connection(cluster.address(listener="amqp"), vhost=vhost).channel()
+
+
+def declare(channel, **arguments):
+    return channel.declare(uuid.uuid4().hex[:12], **arguments).queue
+
+
+def accepts(channel, queue, body=b""):
+    """Requires a channel with confirms."""
+    channel.publish(queue, body)
+    return isinstance(channel.receive(), spec.Basic.Ack)
+
+
+def send_all(channel, key, exchange=""):
+    channel.connection.write(b"".join(channel.publish_frames(key, body, exchange) for body in BODIES))
+
+
+def expect(channel, kind):
+    assert isinstance(channel.connection.receive(0), kind)
+
+
+def assert_stored_once(cluster, queue, expected=BODIES):
+    channel = open_channel(cluster)
+    eventually(lambda: channel.ready(queue) >= len(expected), 20)
+    channel.consume(queue, no_ack=True)
+    assert bodies([channel.receive() for _ in expected] + pending(channel, queue)) == expected
+    channel.connection.close()
+
+
+def has_blocked_connection(cluster):
+    return any(connection["state"] == "blocked" for connection in cluster.get("connections"))
+
+
+@contextlib.contextmanager
+def full_disk(cluster, node="n1"):
+    def set_limit(limit):
+        cluster.config["storage"]["free_disk_limit"] = limit
+        cluster.write_config()
+        cluster.processes.get(node, cluster.processes["r1"]).send_signal(signal.SIGHUP)
+        eventually(lambda: cluster.get(f"nodes/{node}")["disk_free_alarm"] == (limit != "0"))
+
+    set_limit("16TiB")
+    try:
+        yield
+    finally:
+        set_limit("0")
+
+
+# ---- a full disk
+
+
+def test_every_protocol_keeps_its_messages_for_as_long_as_a_disk_is_full(broker):
+    plain, confirming = open_channel(broker), open_channel(broker)
+    queues = [declare(plain) for _ in range(3)]
+    confirming.call(spec.Confirm.Select())
+    stomp = stomp_client.Client(broker.address(listener="stomp"))
+    session = amqp10_client.Connection(broker.address(listener="amqp")).session()
+    link = session.sender(f"/queues/{queues[2]}", snd_settle_mode=amqp10_client.SETTLED)
+    link.wait(lambda: link.credit > 0)
+    credit = link.credit
+
+    with full_disk(broker):
+        send_all(plain, queues[0])
+        expect(plain, spec.Connection.Blocked)
+        for body in BODIES:
+            stomp.send("SEND", body, destination=f"/amq/queue/{queues[1]}")
+        for body in BODIES[:credit]:
+            link.publish(amqp10_client.message(body), settled=True)
+        assert not accepts(confirming, queues[0])  # this publisher can be told
+        time.sleep(2 * TIMEOUT)
+        session.connection.session()  # a round trip, which would bring new credit
+        assert link.credit == 0 and not link.closed
+        assert [confirming.ready(queue) for queue in queues] == [0, 0, 0]
+
+    expect(plain, spec.Connection.Unblocked)
+    for body in BODIES[credit:]:
+        link.publish(amqp10_client.message(body), settled=True)
+    for queue in queues:
+        assert_stored_once(broker, queue)
+    stomp.disconnect()
+    assert session.connection.close().error is None
+    plain.connection.close()
+
+
+@pytest.mark.separate_processes
+def test_a_held_message_is_stored_once_in_the_queues_of_a_full_node_and_of_another(make_cluster):
+    cluster = make_cluster(settings=SETTINGS)
+    channel, queues = open_channel(cluster), {}
+    while len(queues) < 2:
+        name = declare(channel)
+        queues[status(cluster, name)["node"]] = name
+    queues["both"] = declare(channel, arguments={"x-partitions": 4, "x-key-source": "routing-key"})
+    for queue in queues.values():
+        channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
+    with full_disk(cluster, "n2"):
+        send_all(channel, "key", "amq.fanout")
+        expect(channel, spec.Connection.Blocked)
+        eventually(lambda: status(cluster, queues["n1"])["messages"])
+    for queue in queues.values():
+        assert_stored_once(cluster, queue)
+
+
+@pytest.mark.separate_processes
+def test_a_publisher_also_waits_for_the_disk_of_a_required_follower(make_cluster):
+    cluster = make_cluster(replicas=2, settings=SETTINGS | {"shards": 2, "replication": {"min_in_sync": 2}})
+    queue = declare(channel := open_channel(cluster))
+    with full_disk(cluster, "n1" if status(cluster, queue)["node"] == "n2" else "n2"):
+        sent = []
+
+        def publish_one():
+            sent.append(b"%d" % len(sent))
+            channel.publish(queue, sent[-1])
+            return has_blocked_connection(cluster)
+
+        eventually(publish_one)
+        time.sleep(2 * TIMEOUT)
+    assert_stored_once(cluster, queue, sent)
+    channel.connection.close()
+
+
+def test_consumers_free_a_real_disk_for_a_blocked_publisher(on_disks):  # noqa: F811
+    cluster = on_disks(60, settings={"timeouts": SETTINGS["timeouts"]})
+    publisher, consumer, count = open_channel(cluster), open_channel(cluster), 160
+    queue = declare(publisher)
+    with ThreadPoolExecutor(1) as pool:
+        sent = pool.submit(lambda: [publisher.publish(queue, bytes([number]) * (512 << 10)) for number in range(count)])
+        eventually(lambda: cluster.get("nodes/n1")["disk_free_alarm"])
+        consumer.call(spec.Basic.Qos(prefetch_count=10))
+        consumer.consume(queue)
+        assert [take(consumer, 1)[0].body[0] for _ in range(count)] == list(range(count))
+        sent.result()
+    assert publisher.ready(queue) == 0
+
+
+def test_a_blocked_connection_acknowledges_until_its_window_is_full_and_is_then_closed(broker):
+    worker, other = open_channel(broker), open_channel(broker)
+    jobs, results = declare(worker), declare(worker)
+    worker.consume(jobs)
+    for body in b"done", b"stuck":
+        other.publish(jobs, body)
+    done, _ = worker.receive(), worker.receive()
+    with full_disk(broker):
+        worker.publish(results, b"held")
+        expect(worker, spec.Connection.Blocked)
+        worker.ack(done.method.delivery_tag)
+        eventually(lambda: status(broker, jobs)["messages"] == 1, 20)
+
+        started = time.monotonic()
+        send_all(worker, results)
+        with pytest.raises(Closed, match="channel 0: 506 .*separate connections"):
+            worker.receive()
+        assert time.monotonic() - started >= TIMEOUT
+        assert eventually(lambda: other.get(jobs)).body == b"stuck"
+        worker.connection.disconnect()
+        time.sleep(2 * TIMEOUT)
+    # The result of the acknowledged job has outlasted its connection.
+    assert eventually(lambda: other.get(results), 20).body == b"held"
+
+
+def test_a_method_that_waits_on_another_channel_does_not_count_as_a_deadlock(broker):
+    consumer, other = open_channel(broker), open_channel(broker)
+    publisher, jobs, results = consumer.connection.channel(), declare(consumer), declare(consumer)
+    consumer.consume(jobs)
+    other.publish(jobs, b"slow")
+    consumer.receive()
+    with full_disk(broker):
+        publisher.publish(results, b"held")
+        publisher.send(spec.Queue.Declare(queue=results, passive=True))
+        expect(consumer, spec.Connection.Blocked)
+        time.sleep(2 * TIMEOUT)
+    expect(consumer, spec.Connection.Unblocked)
+    assert publisher.receive().message_count == 1
+    consumer.connection.close()
+
+
+def test_a_blocked_connection_whose_client_has_gone_is_closed(broker):
+    channels = few, many, flood = [open_channel(broker) for _ in range(3)]
+    queue = declare(few)
+    with full_disk(broker):
+        few.publish(queue)
+        send_all(many, queue)  # so that the router no longer reads this socket
+        flood.connection.socket.settimeout(0.5)
+        with contextlib.suppress(TimeoutError):  # the end of this stream cannot even reach the router
+            for _ in range(10_000):
+                flood.publish(queue, bytes(10_000))
+        for channel in channels:
+            expect(channel, spec.Connection.Blocked)
+        ports = {channel.connection.socket.getsockname()[1] for channel in channels}
+        assert ports <= {connection["peer_port"] for connection in broker.get("connections")}
+        for channel in channels:
+            channel.connection.disconnect()
+        eventually(lambda: ports.isdisjoint(connection["peer_port"] for connection in broker.get("connections")), 20)
+        broker.wait_for_log("r1", "event=blocked_publishes_dropped .*messages=1 ")
+
+
+def test_blocked_connections_leave_half_of_the_sessions_to_others(make_cluster):
+    cluster = make_cluster(nodes=1, settings={"limits": {"max_sessions": 10, "max_sessions_per_user": 10}})
+    channels = [open_channel(cluster) for _ in range(7)]
+    queue = declare(channels[0])
+    with full_disk(cluster):
+        for channel in channels:
+            channel.publish(queue, b"held")
+            expect(channel, spec.Connection.Blocked)
+        for channel in channels[5:]:
+            with pytest.raises(Closed, match="channel 0: 506 .*too many publishers"):
+                channel.receive()
+    for channel in channels[:5]:
+        expect(channel, spec.Connection.Unblocked)
+    assert_stored_once(cluster, queue, [b"held"] * 5)
+
+
+@pytest.mark.separate_processes
+@pytest.mark.skipif(SANITIZED, reason="a sanitizer needs more memory")
+@pytest.mark.parametrize("size, are_closed", [(100_000, False), (1_000_000, True)])
+def test_blocked_connections_leave_memory_to_others(make_cluster, size, are_closed):
+    def flood(channel):
+        channel.connection.socket.settimeout(1)
+        with contextlib.suppress(OSError):
+            for _ in range(1000):
+                channel.publish(queue, bytes(size))
+
+    cluster = make_cluster(nodes=1, settings={"memory_limit": "256MiB"})
+    reader, channels = open_channel(cluster), [open_channel(cluster) for _ in range(80)]
+    queue, backlog = declare(reader), declare(reader)
+    publish(cluster, backlog, [bytes(500_000)] * 20)
+    before = memory_mib(cluster.processes["r1"], "VmHWM")
+    with full_disk(cluster), ThreadPoolExecutor(len(channels)) as pool:
+        list(pool.map(flood, channels))
+        reader.consume(backlog)
+        take(reader, 20)
+        assert has_blocked_connection(cluster)
+        assert memory_mib(cluster.processes["r1"], "VmHWM") - before < 128
+        if are_closed:
+            cluster.wait_for_log("r1", "event=blocked_publishes_dropped .*too many publishers")
+        else:
+            assert sum(connection["state"] == "blocked" for connection in cluster.get("connections")) == len(channels)
+
+
+# ---- a virtual host over its limit
+
+
+def full_vhost(cluster, vhost="v"):
+    """Fills a new virtual host through its queue "full". Returns a channel with confirms, and one without."""
+    cluster.api("PUT", f"vhosts/{vhost}", {"limits": {"max-bytes": 100_000}})
+    filler = open_channel(cluster, vhost)
+    for queue in "full", "q":
+        filler.declare(queue)
+    filler.call(spec.Confirm.Select())
+    eventually(lambda: not accepts(filler, "full", bytes(60_000)))
+    return filler, open_channel(cluster, vhost)
+
+
+def test_a_full_virtual_host_blocks_a_publisher_until_there_is_space(make_cluster):
+    filler, channel = full_vhost(make_cluster(nodes=1, settings={"limits": SETTINGS["limits"]}))
+    send_all(channel, "q")
+    expect(channel, spec.Connection.Blocked)
+    filler.call(spec.Queue.Purge(queue="full"))
+    expect(channel, spec.Connection.Unblocked)
+    assert channel.ready("q") == len(BODIES)
+    assert [channel.get("q").body for _ in BODIES] == BODIES
+
+
+def test_a_virtual_host_that_stays_full_closes_the_publisher_after_the_timeout(broker):
+    filler, channel = full_vhost(broker, "tight")
+    stomp = stomp_client.Client(broker.address(listener="stomp"), host="tight")
+    started = time.monotonic()
+    stomp.send("SEND", destination="/amq/queue/q")
+    send_all(channel, "q")
+    expect(channel, spec.Connection.Blocked)
+    with pytest.raises(Closed, match="channel 0: 506 .*max_bytes"):
+        channel.receive()
+    assert b"max_bytes" in stomp.wait_closed().body
+    # The timeout does not start again for each message.
+    assert 0.9 * TIMEOUT <= time.monotonic() - started < 10 * TIMEOUT and filler.ready("q") == 0
+    broker.wait_for_log("r1", "event=blocked_publishes_dropped .*max_bytes")
+
+
+# ---- basic.get
+
+
+@pytest.mark.parametrize("arguments", [{}, {"x-partitions": 4}], ids=["ordinary", "partitioned"])
+def test_a_get_finds_the_publish_of_another_channel_of_its_connection(broker, arguments):
+    sender = open_channel(broker)
+    receiver, queue = sender.connection.channel(), declare(sender, arguments=arguments)
+    for body in BODIES[:50]:
+        sender.publish(queue, body, encoded=properties(delivery_mode=2))
+        assert (message := receiver.get(queue)) and message.body == body
+
+
+def test_a_get_waits_only_for_its_own_connection_and_queue_and_only_for_a_second(broker):
+    def seconds_until_empty(channel, name):
+        started = time.monotonic()
+        assert channel.get(name) is None
+        return time.monotonic() - started
+
+    sender, stranger = open_channel(broker), open_channel(broker)
+    receiver, queue, other = sender.connection.channel(), declare(sender), declare(sender)
+    with full_disk(broker):
+        sender.publish(queue, b"held")
+        expect(sender, spec.Connection.Blocked)
+        assert 0.9 <= seconds_until_empty(receiver, queue) < 10
+        for channel, name in (receiver, other), (stranger, queue):
+            eventually(lambda: seconds_until_empty(channel, name) < 0.9, 10)
+    assert eventually(lambda: receiver.get(queue)).body == b"held"
