@@ -1,4 +1,4 @@
-"""Sends the same methods to RabbitMQ and Segue, and compares the replies and close codes."""
+"""Sends the same methods to RabbitMQ and Segue, and compares the replies, close codes and error texts."""
 
 import contextlib
 import os
@@ -90,7 +90,7 @@ class Client:
 
     def run(self, step):
         """Returns everything that the broker sends in response, except confirms, whose timing varies."""
-        answers, ending = [], []
+        answers, ending, self.error_text = [], [], ""
         try:
             self.channel.publish(**step) if isinstance(step, dict) else self.channel.send(step)
             if isinstance(step, (spec.Exchange.Declare, spec.Tx.Commit)):
@@ -99,8 +99,18 @@ class Client:
             pass_barrier(self.channel, answers)
         except Closed as closed:
             ending = [("channel" if closed.channel else "connection", closed.code)]
+            self.error_text = closed.text
             self.channel = self.channel.connection.channel() if closed.channel else None
         return [describe(answer) for answer in answers if not isinstance(answer, CONFIRMS)] + ending
+
+
+def begins_alike(expected, found):
+    """Returns whether Segue's error text `found` begins with RabbitMQ's, apart from two known differences."""
+    # If a redeclare has an invalid argument, RabbitMQ reports that the queue differs, and Segue reports the argument.
+    if " - inequivalent arg " in expected and " - invalid arg " in found:
+        return True
+    # RabbitMQ calls an unknown exchange type invalid if its name happens to be an Erlang atom.
+    return found.startswith(expected.replace("invalid exchange type", "unknown exchange type"))
 
 
 def first_difference(seed, addresses):
@@ -112,6 +122,9 @@ def first_difference(seed, addresses):
         history.append(f"{step} -> {expected}")
         if found != expected:
             return "\n".join([f"seed {seed}:", *history, f"but Segue answered {found}"])
+        expected, found = (client.error_text for client in clients)
+        if not begins_alike(expected, found):
+            return "\n".join([f"seed {seed}:", *history, f"with the text {expected!r}, but Segue's is {found!r}"])
         # After a connection error, RabbitMQ cleans up in the background.
         if not clients[0].channel:
             return None
