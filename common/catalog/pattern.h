@@ -36,7 +36,7 @@ class Pattern {
   /// Like compile(), but always uses PCRE2. Its programs match more slowly, but are small enough
   /// for each session to have its own.
   static Result<Pattern> compile_small(std::string_view expression);
-  /// Returns true for the usual ways to write an expression that matches any text.
+  /// Returns true if the expression is `.*`, with or without anchors. Detects no other equivalent.
   static bool matches_everything(std::string_view expression) {
     return expression == ".*" || expression == "^.*" || expression == ".*$" || expression == "^.*$";
   }

@@ -16,7 +16,7 @@ namespace segue {
 /// A client id that has a session, a connection, or both.
 struct MqttClient {
   std::string id;
-  /// Unset if the client has not subscribed, and does not keep its session.
+  /// The session's queue. Unset for a clean session that has not subscribed yet.
   std::optional<v1::QueueDescription> queue = {};
   std::optional<v1::SessionDescription> connection = {};
   /// Filled only by find_mqtt_client(), with at most 1,000.
@@ -53,7 +53,7 @@ struct MqttDiagnosis {
   const char* cause;  // for programs, such as "offline"
   std::string text;
 };
-/// Names the most likely reason why a client from find_mqtt_client() receives nothing.
+/// Returns the likeliest reason why `client` gets no messages. It must be from find_mqtt_client().
 MqttDiagnosis diagnose_mqtt_client(const MqttClient& client);
 
 /// Returns the request for one page of the retained messages that may match a valid filter. The

@@ -600,7 +600,7 @@ void InflightPublishes::on_tick() {
   for (auto& [key, backlog] : backlogs_) {
     if (backlog.paused) retry_if_due(backlog);
     if (backlog.route->paused()) notify_waiting(backlog);
-    // At a full disk, only the publishes that wait for space are left.
+    // Nothing times out at a full disk: publishes were either rejected at once or wait for space.
     if (backlog.unsent > 0 && !available(backlog) && !fails_fast(backlog))
       refuse_unsent(backlog, timeout_);
   }

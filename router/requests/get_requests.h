@@ -21,7 +21,7 @@ class GetRequests {
       : lookup_(lookup), gets_(gets), publishes_(publishes), sessions_(sessions), time_(time) {}
 
   void get(const RequestContext& context, const Session& session, const v1::Get& request);
-  /// Repeats the requests whose wait has ended.
+  /// Retries each waiting get whose earlier publish has been stored, or that has timed out.
   void end_iteration();
 
  private:

@@ -107,7 +107,7 @@ class PublishLedger {
     blocked_until_ = now + std::chrono::seconds(1);
   }
   bool is_blocked(TimePoint now) const { return now < blocked_until_; }
-  /// Requires is_blocked().
+  /// Returns when the current wait for space began. Requires is_blocked().
   TimePoint blocked_since() const { return blocked_since_; }
 
   /// Returns the memory used by the unconfirmed publishes.

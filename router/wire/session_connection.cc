@@ -213,7 +213,7 @@ void SessionConnection::read_input() {
 
 bool SessionConnection::has_full_window() const {
   if (shared_.batches.stalled()) return true;
-  // A further message would have to be kept in memory for as long as the block lasts.
+  // While blocked, do not read one more message: it would stay in memory until there is space.
   const Session* const session = shared_.link.session();
   return session != nullptr && session->ledger()->is_blocked(router_.time.now) &&
          !session->ledger()->has_room(1, 0, 0);
