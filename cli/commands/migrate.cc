@@ -5,6 +5,8 @@
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
 #include "cli/migration/migration.h"
+#include "cli/migration/migration_check.h"
+#include "cli/migration/topology.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
@@ -42,38 +44,56 @@ Result<BrokerUrl> router_amqp_url(const v1::ClusterStatusOk& cluster, const std:
 }
 
 /// Returns an error for a part of the selection that matches nothing, which is probably a typo.
-Status check_selection(const Selection& selection, const BrokerView& source,
-                       const std::string& broker) {
-  for (const std::string& vhost : selection.vhosts) {
+Status check_selection(const Migration::Options& options, const BrokerView& source) {
+  const std::string broker = options.plan.to_rabbitmq ? "Segue" : "RabbitMQ";
+  for (const std::string& vhost : options.selection.vhosts) {
     if (!source.topology.vhosts.contains(vhost))
       return usage_error("--vhost: " + broker + " has no virtual host " + in_quotes(vhost));
   }
-  for (const std::string& pattern : selection.queue_patterns) {
+  for (const std::string& pattern : options.selection.queue_patterns) {
     const Selection one{{}, {pattern}};
     if (std::ranges::none_of(source.queues,
                              [&](auto& queue) { return one.has_queue(queue.first); }))
       return usage_error("--queue: no queue in " + broker + " matches " + in_quotes(pattern));
   }
+  for (const std::string& pattern : options.plan.moved_patterns) {
+    if (std::ranges::none_of(source.document.definitions.queues, [&](auto& queue) {
+          return matches_any({pattern}, queue.first.second);
+        }))
+      return usage_error("--moved: no selected queue in " + broker + " matches " +
+                         in_quotes(pattern));
+  }
   return {};
+}
+
+void write_findings(JsonWriter& json, const char* member,
+                    const std::vector<DefinitionNote>& notes) {
+  json.key(member).begin_array();
+  for (const DefinitionNote& note : notes)
+    json.begin_object().field("object", note.object).field("text", note.text).end_object();
+  json.end_array();
 }
 
 class Migrate final : public SessionCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
-    options_.to_rabbitmq = to_.starts_with("http");
-    if (from_.starts_with("http") == options_.to_rabbitmq) {
+    options_.plan.to_rabbitmq = to_.starts_with("http");
+    if (from_.starts_with("http") == options_.plan.to_rabbitmq) {
       return usage_error(
           "specify RabbitMQ's management API with either --from URL or --to URL, such as "
           "http://USER@HOST:15672");
     }
     if (json_ && !check_) return usage_error("--json needs --check");
-    if (update_ && options_.to_rabbitmq)
+    if (!options_.plan.moved_patterns.empty() && !options_.plan.follows)
+      return usage_error("--moved needs --follow; a run without it moves every backlog");
+    if (update_ && options_.plan.to_rabbitmq)
       return usage_error("--update works only towards Segue; RabbitMQ's objects are never changed");
-    const char* const rabbitmq_option = options_.to_rabbitmq ? "to" : "from";
+    const char* const rabbitmq_option = options_.plan.to_rabbitmq ? "to" : "from";
     using enum BrokerUrl::Protocol;
-    SEGUE_RETURN_IF_ERROR(parse(rabbitmq_option, options_.to_rabbitmq ? to_ : from_, kHttp, api_));
+    SEGUE_RETURN_IF_ERROR(
+        parse(rabbitmq_option, options_.plan.to_rabbitmq ? to_ : from_, kHttp, api_));
     SEGUE_RETURN_IF_ERROR(parse("rabbitmq-amqp", rabbitmq_amqp_text_, kAmqp, rabbitmq_amqp_));
-    return parse(segue_option(), options_.to_rabbitmq ? from_ : to_, kAmqp, segue_amqp_);
+    return parse(segue_option(), options_.plan.to_rabbitmq ? from_ : to_, kAmqp, segue_amqp_);
   }
 
   int run(Console& console) override {
@@ -113,14 +133,19 @@ class Migrate final : public SessionCommand {
                  {"queue", 'q', "PATTERN",
                   "migrate only the queues that match, such as 'billing.*', where * stands for any "
                   "text; repeatable"});
-    options.flag(check_, {"check", 0, "", "only list the backlogs, and what would differ"});
+    options.flag(check_,
+                 {"check", 0, "", "only list the backlogs, the risks, and what would differ"});
     options.alias("check", "dry-run");
     options.flag(json_, {"json", 0, "", "print the result of --check as JSON"});
-    options.flag(options_.follows,
+    options.flag(options_.plan.follows,
                  {"follow", 'f', "",
                   "until interrupted, move messages to the consumers that have been switched"});
-    options.number(options_.rate, {"rate", 0, "N", "move at most N messages per second in total"},
-                   1, 10'000'000);
+    options.list(options_.plan.moved_patterns,
+                 {"moved", 0, "PATTERN",
+                  "with --follow, move the whole backlog of the queues that match while they have "
+                  "no consumer at the source, for workers that start on demand; repeatable"});
+    options.number(options_.plan.rate,
+                   {"rate", 0, "N", "move at most N messages per second in total"}, 1, 10'000'000);
     options.flag(yes_, {"yes", 0, "", "do not ask before the first change"});
     options.flag(update_,
                  {"update", 0, "",
@@ -142,18 +167,18 @@ class Migrate final : public SessionCommand {
     const Code code = exit_code.status().code();
     // An interrupt is the normal end of --follow, whose exit code then reports what is left.
     return fail(console, exit_code.status().message(),
-                console.stop_requested() && !options_.follows ? kExitInterrupted
-                : code == Code::kIoError                      ? kExitUnavailable
-                                                              : kExitRefused);
+                console.stop_requested() && !options_.plan.follows ? kExitInterrupted
+                : code == Code::kIoError                           ? kExitUnavailable
+                                                                   : kExitRefused);
   }
 
  private:
-  const char* segue_option() const { return options_.to_rabbitmq ? "from" : "to"; }
+  const char* segue_option() const { return options_.plan.to_rabbitmq ? "from" : "to"; }
 
   Status parse(std::string_view option, const std::string& text, BrokerUrl::Protocol protocol,
                std::optional<BrokerUrl>& url) const {
     if (text.empty()) return {};
-    const bool is_source = option == "from" || (option != "to" && !options_.to_rabbitmq);
+    const bool is_source = option == "from" || (option != "to" && !options_.plan.to_rabbitmq);
     const Result<BrokerUrl> parsed =
         BrokerUrl::parse(text, protocol, is_source ? "SEGUE_FROM_PASSWORD" : "SEGUE_TO_PASSWORD");
     if (!parsed) return usage_error(fmt::format("--{}: {}", option, parsed.status().message()));
@@ -182,8 +207,8 @@ class Migrate final : public SessionCommand {
       return usage_error("the management API belongs to this cluster; specify RabbitMQ's");
     if (!segue_amqp_ && !segue.tls && !login_.router_key_file.empty())
       console.note("segue: warning: the router's AMQP listener on this machine has no TLS");
-    options_.source = options_.to_rabbitmq ? segue : rabbitmq;
-    options_.destination = options_.to_rabbitmq ? rabbitmq : segue;
+    options_.source = options_.plan.to_rabbitmq ? segue : rabbitmq;
+    options_.destination = options_.plan.to_rabbitmq ? rabbitmq : segue;
     return {};
   }
 
@@ -191,20 +216,22 @@ class Migrate final : public SessionCommand {
     RabbitMqCluster rabbitmq(console, *api_);
     SegueCluster segue(console, sessions, update_);
     SEGUE_ASSIGN_OR_RETURN(overview, rabbitmq.overview());
-    options_.rabbitmq_name = overview.name;
-    options_.statistics_lag = !options_.to_rabbitmq && !overview.is_segue;
+    options_.plan.rabbitmq_name = overview.name;
+    options_.statistics_lag = !options_.plan.to_rabbitmq && !overview.is_segue;
     const Status listeners = find_listeners(console, overview);
     if (!listeners && !check_) return listeners;
     Migration migration(console, rabbitmq, segue, options_);
     SEGUE_ASSIGN_OR_RETURN(
         source, listeners && !yes_ ? migration.read_current_source() : migration.read_source());
-    SEGUE_RETURN_IF_ERROR(
-        check_selection(options_.selection, source, options_.to_rabbitmq ? "Segue" : "RabbitMQ"));
+    SEGUE_RETURN_IF_ERROR(check_selection(options_, source));
+    SEGUE_ASSIGN_OR_RETURN(destination, migration.destination().read(options_.selection));
 
     std::vector<DefinitionNote>& notes = source.document.notes;
-    std::vector<DefinitionNote> differences = find_differences(source, options_.to_rabbitmq);
+    const BrokerUrl& login = rabbitmq_amqp_ && rabbitmq_amqp_->names_user ? *rabbitmq_amqp_ : *api_;
+    Findings findings = check_migration(source, destination, options_.plan.to_rabbitmq, login.user);
+    std::vector<DefinitionNote>& differences = findings.differences;
     if (!listeners) notes.push_back({true, "all messages", listeners.message()});
-    if (!options_.to_rabbitmq) {
+    if (!options_.plan.to_rabbitmq) {
       SEGUE_ASSIGN_OR_RETURN(clients, rabbitmq.clients(options_.selection));
       std::ranges::move(client_notes(clients, source.topology), std::back_inserter(notes));
       std::ranges::move(overview.protocol_notes, std::back_inserter(differences));
@@ -219,17 +246,18 @@ class Migrate final : public SessionCommand {
       predicted = std::move(trial);
       std::ranges::move(std::exchange(predicted.notes, {}), std::back_inserter(notes));
     }
-    const int check_code =
-        predicted.refusals.empty() && std::ranges::none_of(notes, &DefinitionNote::left_out)
-            ? kExitOk
-            : kExitRefused;
+    const bool is_safe = predicted.refusals.empty() && findings.risks.empty() &&
+                         std::ranges::none_of(notes, &DefinitionNote::left_out);
+    const int check_code = is_safe ? kExitOk : kExitRefused;
     if (json_) {
-      console.write(plan_json(source, differences, predicted));
+      console.write(plan_json(source, findings, predicted));
       return check_code;
     }
     migration.print_new(notes);
     for (const DefinitionNote& note : differences)
       console.write(fmt::format("differs   {}: {}\n", note.object, note.text));
+    for (const DefinitionNote& note : findings.risks)
+      console.write(fmt::format("at risk   {}: {}\n", note.object, note.text));
     if (!yes_) {
       console.write(plan_table(source));
       migration.print_import(predicted, /*dry_run=*/true);
@@ -246,11 +274,13 @@ class Migrate final : public SessionCommand {
   template <typename Visit>
   void each_action(const BrokerView& source, const Visit& visit) const {
     auto obstacles = find_obstacles(source);
-    if (options_.follows) obstacles.clear();
+    if (options_.plan.follows) obstacles.clear();
     for (const auto& [key, queue] : source.document.definitions.queues) {
+      const bool follows =
+          options_.plan.follows && !matches_any(options_.plan.moved_patterns, key.second);
       const char* const action = obstacles.contains(key) ? "skip"
                                  : is_stream(queue)      ? "copy"
-                                 : options_.follows      ? "follow its consumers"
+                                 : follows               ? "follow its consumers"
                                                          : "move";
       visit(key, source.state(key), std::string(action), obstacles[key]);
     }
@@ -272,7 +302,7 @@ class Migrate final : public SessionCommand {
     return table.text();
   }
 
-  std::string plan_json(const BrokerView& source, const std::vector<DefinitionNote>& differences,
+  std::string plan_json(const BrokerView& source, const Findings& findings,
                         const Imported& predicted) const {
     JsonWriter json;
     json.begin_object().key("queues").begin_array();
@@ -282,10 +312,9 @@ class Migrate final : public SessionCommand {
       json.field("message_bytes", state.bytes).field("consumers", state.consumers);
       json.field("action", action).field("reason", reason).end_object();
     });
-    json.end_array().key("differences").begin_array();
-    for (const DefinitionNote& note : differences)
-      json.begin_object().field("object", note.object).field("text", note.text).end_object();
-    json.end_array().key("refusals").begin_array();
+    write_findings(json.end_array(), "risks", findings.risks);
+    write_findings(json, "differences", findings.differences);
+    json.key("refusals").begin_array();
     for (const auto& [object, reason] : predicted.refusals)
       json.begin_object().field("object", object).field("reason", reason).end_object();
     write_notes(json.end_array(), source.document);
@@ -322,7 +351,8 @@ CommandEntry migrate_command() {
       "has a consumer at the source, or whose dead letters can reach one. Only such a run "
       "moves the kept sessions of MQTT clients, and only to Segue.\n\n"
       "Both users must be administrators. A URL without a password takes it from "
-      "SEGUE_FROM_PASSWORD or SEGUE_TO_PASSWORD. Exits with 0 only if nothing selected is left.\n\n"
+      "SEGUE_FROM_PASSWORD or SEGUE_TO_PASSWORD. Exits with 0 only if nothing selected is left, "
+      "and with --check only if no queue is at risk and no object is left out.\n\n"
       "Examples:\n"
       "  segue migrate --from http://admin@rabbit:15672 --vhost shop --check\n"
       "  segue migrate --from http://admin@rabbit:15672 --vhost shop --follow\n"

@@ -27,7 +27,7 @@ class ShovelCommand final : public Command {
     options.text(routing_key_, {"routing-key", 'k', "KEY",
                                 "publish to the exchange with this routing key instead"});
     options.flag(keep_route_, {"keep-route", 0, "",
-                               "keep the exchange, routing key and user-id in the queue; the "
+                               "also keep the exchange and any user-id; the "
                                "destination must be Segue, and its user an administrator"});
     options.number(window_,
                    {"window", 0, "N", "maximum unconfirmed messages per queue (default: 1000)"}, 1,
@@ -62,8 +62,9 @@ class ShovelCommand final : public Command {
     if (!destination) return usage_error("--to: " + destination.status().message());
     shovel_ = {
         .source = *source, .destination = *destination, .name = "segue shovel", .once = once_};
+    const auto keeps = keep_route_ ? AmqpTarget::Keeps::kRoute : AmqpTarget::Keeps::kRoutingKey;
     for (const std::string& queue : queues_) {
-      const AmqpTarget target = to_queue ? AmqpTarget{"", to_queue_.value_or(queue), keep_route_}
+      const AmqpTarget target = to_queue ? AmqpTarget{"", to_queue_.value_or(queue), keeps}
                                          : AmqpTarget{to_exchange_, routing_key_};
       for (const std::string& name :
            {queue, target.exchange.value_or(""), target.routing_key.value_or("")}) {
@@ -124,7 +125,8 @@ CommandEntry shovel_command() {
       "Works with any two AMQP 0-9-1 brokers, runs until it is interrupted, and reconnects after "
       "failures. A message is acknowledged at the source only after the destination has "
       "confirmed it. A refused or unroutable message stays at the source, and is retried. The "
-      "queues must exist.\n\n"
+      "queues must exist. To keep a message's routing key, the command declares the fanout "
+      "exchange QUEUE.segue-moved.EXCHANGE at the destination.\n\n"
       "A URL without a password takes it from SEGUE_FROM_PASSWORD or SEGUE_TO_PASSWORD. An "
       "amqps:// URL may end in ?cacertfile=FILE&certfile=FILE&keyfile=FILE.\n\n"
       "Examples:\n"

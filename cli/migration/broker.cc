@@ -4,16 +4,20 @@
 
 #include <algorithm>
 
+#include "cli/shovel/private_exchanges.h"
 #include "common/base/utf8.h"
 
 namespace segue::cli {
 
+bool matches_any(const std::vector<std::string>& patterns, const std::string& name) {
+  return std::ranges::any_of(patterns, [&](const std::string& pattern) {
+    return ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
+  });
+}
+
 bool Selection::has_queue(const Definitions::Key& queue) const {
-  const auto matches = [&](const std::string& pattern) {
-    return ::fnmatch(pattern.c_str(), queue.second.c_str(), 0) == 0;
-  };
   return has_vhost(queue.first) && !queue.second.starts_with(kMirrorPrefix) &&
-         (queue_patterns.empty() || std::ranges::any_of(queue_patterns, matches));
+         (queue_patterns.empty() || matches_any(queue_patterns, queue.second));
 }
 
 void Selection::select_users(Definitions& definitions) const {
@@ -28,6 +32,22 @@ void Selection::select_users(Definitions& definitions) const {
 void QueueState::add_consumer(const std::string& tag) {
   if (tag.starts_with(kMigrationTagPrefix)) return migration_tags.push_back(tag);
   ++consumers;
+}
+
+void BrokerView::set_private_exchanges_aside() {
+  for (const auto& [key, exchange] : topology.exchanges) {
+    if (is_private_exchange(key.second)) private_exchanges[key];
+  }
+  for (const v1::BindingDefinition& binding : topology.bindings) {
+    if (is_private_exchange(binding.exchange()))
+      private_exchanges[{binding.vhost(), binding.exchange()}] = binding.queue();
+  }
+  for (Definitions* definitions : {&document.definitions, &topology}) {
+    std::erase_if(definitions->exchanges,
+                  [](const auto& exchange) { return is_private_exchange(exchange.first.second); });
+    std::erase_if(definitions->bindings,
+                  [](const auto& binding) { return is_private_exchange(binding.exchange()); });
+  }
 }
 
 const QueueState& BrokerView::state(const Definitions::Key& queue) const {

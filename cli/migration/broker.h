@@ -9,18 +9,22 @@
 #include <vector>
 
 #include "common/definitions/definitions.h"
+#include "common/json/reader/field_json.h"
 
 namespace segue::cli {
 
 /// Starts the tag of each consumer of a migration, by which all migrations recognize it.
 inline constexpr std::string_view kMigrationTagPrefix = "segue-migrate-";
-/// Starts the name of each queue that Mirrors creates.
+/// Starts the name of each mirror; see mirrors.h.
 inline constexpr std::string_view kMirrorPrefix = "segue.mirror.";
+
+/// Returns true if `name` matches one of the `patterns`; see fnmatch(3).
+bool matches_any(const std::vector<std::string>& patterns, const std::string& name);
 
 /// The virtual hosts and queues that a migration covers. An empty list selects all.
 struct Selection {
   std::set<std::string> vhosts;
-  std::vector<std::string> queue_patterns;  // see fnmatch(3)
+  std::vector<std::string> queue_patterns;  // see matches_any()
 
   bool has_vhost(const std::string& vhost) const {
     return vhosts.empty() || vhosts.contains(vhost);
@@ -44,6 +48,8 @@ struct QueueState {
   bool recent_gets = false;
   std::uint32_t consumers = 0;  // of applications
   std::vector<std::string> migration_tags = {};
+  /// The arguments of an exclusive or auto-delete queue, which BrokerView::topology may lack.
+  FieldMap temporary_arguments = {};
 
   void add_consumer(const std::string& tag);
   /// Ignores the gets of an auto-delete queue, which a migration itself reads that way.
@@ -58,9 +64,20 @@ struct BrokerView {
   /// Has all queues that a definitions file can hold, and the bindings of temporary queues too.
   Definitions topology;
   std::map<Definitions::Key, QueueState> queues;  // all, including temporary ones
+  /// Maps each of the shovels' PrivateExchanges to its queue, or to "" if that has been deleted.
+  std::map<Definitions::Key, std::string> private_exchanges;
 
+  /// Moves the private exchanges and their bindings from `document` and `topology` to
+  /// `private_exchanges`, so that no run copies them or takes them for an application's routes.
+  void set_private_exchanges_aside();
   /// Returns the queue's state, or that of an empty queue if it is not listed.
   const QueueState& state(const Definitions::Key& queue) const;
+};
+
+/// The newest message that was copied from a stream in RabbitMQ.
+struct LastCopy {
+  std::int64_t offset = 0;                 // in RabbitMQ's stream
+  std::optional<std::uint64_t> hash = {};  // of the body; unset if nothing was copied
 };
 
 struct Imported {
@@ -74,13 +91,15 @@ struct Imported {
 /// the broker cannot be reached. Not thread-safe.
 class Broker {
  public:
+  enum class Deletion { kAlways, kIfEmptyAndUnused };
+
   virtual ~Broker() = default;
 
   virtual Result<BrokerView> read(const Selection& selection) = 0;
   /// Creates the missing objects, or with `dry_run` predicts that. Continues after a refusal.
   virtual Result<Imported> import(const Definitions& wanted, bool dry_run) = 0;
   virtual Status unbind(const v1::BindingDefinition& binding) = 0;
-  virtual Status delete_queue(const Definitions::Key& queue) = 0;
+  virtual Status delete_queue(const Definitions::Key& queue, Deletion deletion) = 0;
 };
 
 /// Returns the result of an interrupted Broker::import(). It is not IO_ERROR, because no broker has

@@ -8,8 +8,8 @@
 
 #include "cli/admin/definitions_import.h"
 #include "cli/args/command.h"
+#include "cli/migration/topology.h"
 #include "cli/terminal/exit_codes.h"
-#include "common/base/checksum.h"
 #include "common/base/random.h"
 #include "common/base/utf8.h"
 #include "common/definitions/import_notes.h"
@@ -22,12 +22,6 @@ namespace segue::cli {
 
 namespace {
 
-// The most unacknowledged messages of a queue. While following, the destination gets a backlog of
-// up to two windows.
-constexpr std::uint64_t kFollowWindow = 100;
-constexpr std::uint64_t kMaxWindow = 1000;
-// In the last step, the queues share this many unacknowledged messages, within the limits above.
-constexpr std::uint64_t kSharedWindow = 20'000;
 // A new auto-delete queue is not copied for this long, because its consumer may not have started.
 constexpr Duration kSubscriberGrace = std::chrono::seconds(5);
 constexpr Duration kMaxUpdatePause = std::chrono::seconds(10);
@@ -73,16 +67,19 @@ Migration::Migration(Console& console, RabbitMqCluster& rabbitmq, SegueCluster& 
       rabbitmq_(rabbitmq),
       segue_(segue),
       options_(std::move(options)),
-      source_(options_.to_rabbitmq ? static_cast<Broker&>(segue) : rabbitmq),
-      destination_(options_.to_rabbitmq ? static_cast<Broker&>(rabbitmq) : segue),
-      consumer_tag_(fmt::format("{}{:016x}", kMigrationTagPrefix, SystemRandom().next_u64())),
-      rate_(options_.rate ? std::make_shared<PublishRate>(*options_.rate) : nullptr) {}
+      source_(options_.plan.to_rabbitmq ? static_cast<Broker&>(segue) : rabbitmq),
+      destination_(options_.plan.to_rabbitmq ? static_cast<Broker&>(rabbitmq) : segue),
+      rate_(options_.plan.rate ? std::make_shared<PublishRate>(*options_.plan.rate) : nullptr) {
+  options_.plan.consumer_tag =
+      fmt::format("{}{:016x}", kMigrationTagPrefix, SystemRandom().next_u64());
+}
 
 // ---- Definitions
 
 Result<BrokerView> Migration::read_source() {
   SEGUE_ASSIGN_OR_RETURN(view, source_.read(options_.selection));
-  if (options_.follows || options_.to_rabbitmq) leave_mqtt_sessions(view, options_.to_rabbitmq);
+  if (options_.plan.follows || options_.plan.to_rabbitmq)
+    leave_mqtt_sessions(view, options_.plan.to_rabbitmq);
   add_behavior_notes(view.document, options_.segue_status, "/");
   return std::move(view);
 }
@@ -106,22 +103,22 @@ Definitions Migration::definitions_to_import(const BrokerView& source) {
 }
 
 Result<BrokerView> Migration::read_current_source() {
-  if (options_.to_rabbitmq || options_.follows) return read_source();
+  if (options_.plan.to_rabbitmq || options_.plan.follows) return read_source();
   // Only the statistics tell a migration's consumer from an application's, so wait for them.
   for (const TimePoint deadline = clock_.now() + kMaxStatisticsAge;;) {
     SEGUE_ASSIGN_OR_RETURN(source, read_source());
-    SEGUE_ASSIGN_OR_RETURN(is_current, recount(source));
+    SEGUE_ASSIGN_OR_RETURN(is_current, recount(source, options_.source));
     if (is_current || clock_.now() >= deadline || console_.stop_requested())
       return std::move(source);
     console_.wait_readable(-1, 1000);
   }
 }
 
-Result<bool> Migration::recount(BrokerView& source) {
+Result<bool> Migration::recount(BrokerView& view, const BrokerUrl& url) {
   std::map<std::string, std::vector<ShovelRoute>> routes;  // by virtual host
-  for (const auto& [key, queue] : source.topology.queues) {
-    if (is_stream(queue) || !source.state(key).is_available) continue;
-    const auto migrations = static_cast<std::uint32_t>(source.state(key).migration_tags.size());
+  for (const auto& [key, queue] : view.topology.queues) {
+    if (is_stream(queue) || !view.state(key).is_available) continue;
+    const auto migrations = static_cast<std::uint32_t>(view.state(key).migration_tags.size());
     routes[key.first].push_back({.queue = key.second,
                                  .target = {},
                                  .pulls = false,
@@ -130,17 +127,17 @@ Result<bool> Migration::recount(BrokerView& source) {
   }
   ShovelGroup counters(console_);
   for (auto& [vhost, its_routes] : routes) {
-    BrokerUrl url = options_.source;
-    url.path = vhost;
+    BrokerUrl in_vhost = url;
+    in_vhost.path = vhost;
     counters.set_routes(
-        {url, url, kMigrationConnectionName, std::move(its_routes), {}, /*once=*/true});
+        {in_vhost, in_vhost, kMigrationConnectionName, std::move(its_routes), {}, /*once=*/true});
   }
   counters.wait();
   SEGUE_RETURN_IF_ERROR(counters.failure());
   bool is_current = true;
   for (const auto& [key, counted] : counters.results()) {
     if (!counted.ready) continue;
-    QueueState& state = source.queues[key];
+    QueueState& state = view.queues[key];
     is_current &= state.consumers > 0 || counted.other_consumers == 0;
     state.consumers = std::max(state.consumers, counted.other_consumers);
     state.messages = std::max(state.messages, counted.ready);
@@ -188,67 +185,6 @@ Status Migration::import_new(Definitions definitions) {
 
 // ---- Routes
 
-ShovelRoute Migration::route_to(const std::string& queue) const {
-  const std::uint64_t window =
-      options_.follows ? kFollowWindow
-                       : std::clamp(kSharedWindow / (queue_count_ + 1), kFollowWindow, kMaxWindow);
-  return {.queue = queue,
-          .target = {"", merged_queue_name(queue), /*keeps_route=*/!options_.to_rabbitmq},
-          .pulls = false,
-          .consumer_tag = consumer_tag_,
-          .window = static_cast<std::uint16_t>(std::min(window, options_.rate.value_or(window)))};
-}
-
-ShovelRoute Migration::queue_route(const QueueState& source, const QueueState& destination,
-                                   const v1::QueueDefinition& from,
-                                   const v1::QueueDefinition& to) const {
-  ShovelRoute route = route_to(from.name());
-  route.pulls = from.auto_delete();
-  // The shovel itself sees the source's consumers, and sooner than its statistics show them.
-  route.takes_messages = !options_.follows || (destination.is_consumed() && !source.is_polled());
-  route.tolerated_consumers = static_cast<std::uint32_t>(std::ranges::count_if(
-      source.migration_tags, [&](const std::string& tag) { return tag != consumer_tag_; }));
-  route.counts_cancelled_consumer = is_quorum(from) && !options_.to_rabbitmq;
-  route.delivery_limit = redeliveries_of(from);
-  // With a full window, no delivery can cross a cancellation and be discarded.
-  if (route.counts_cancelled_consumer && route.delivery_limit <= 1) route.window = 1;
-
-  const std::optional<std::int64_t> length = number_of(to, kMaxLength);
-  const std::optional<std::int64_t> bytes = number_of(to, kMaxLengthBytes);
-  // No other connection may count an exclusive queue.
-  if (destination.exclusive || (!options_.follows && !length && !bytes)) return route;
-  DestinationLimits& limits = route.limits.emplace();
-  limits.messages = std::min<std::uint64_t>(length.value_or(UINT32_MAX), UINT32_MAX);
-  if (bytes) limits.bytes = static_cast<std::uint64_t>(*bytes);
-  limits.used_messages = destination.ready;
-  limits.used_bytes = destination.ready_bytes;
-  if (!options_.follows) return route;
-  limits.follows = true;
-  limits.needs_consumer = !destination.is_polled();
-  limits.messages = std::clamp<std::uint64_t>(limits.messages, 1, 2 * kFollowWindow);
-  route.window = std::clamp<std::uint16_t>(limits.messages / 2, 1, route.window);
-  return route;
-}
-
-Result<ShovelRoute> Migration::stream_route(const Definitions::Key& key) {
-  ShovelRoute route = route_to(key.second);
-  // Mark each copy with its origin, so that a run in the other direction does not copy it back.
-  route.target.origin = "rabbitmq/" + options_.rabbitmq_name;
-  route.skipped_origin = "segue";
-  if (options_.to_rabbitmq) {
-    std::swap(route.target.origin, route.skipped_origin);
-    route.stores_position = true;
-    route.consumer_tag =
-        fmt::format("{}{:016x}", kMigrationTagPrefix, xxh3_64(options_.rabbitmq_name));
-  } else if (!stream_offsets_.contains(key)) {
-    SEGUE_ASSIGN_OR_RETURN(last, segue_.last_copy(key, route.target.origin));
-    stream_offsets_[key] = last;
-  }
-  route.offset = stream_offsets_[key].offset;
-  route.copied_hash = stream_offsets_[key].hash;
-  return route;
-}
-
 Status Migration::update() {
   const TimePoint start = clock_.now();
   SEGUE_ASSIGN_OR_RETURN(source, read_current_source());
@@ -261,75 +197,85 @@ Status Migration::update() {
   // pause.
   const Duration reading = source_time + (clock_.now() - imported_at);
   next_update_ = clock_.now() + std::min(2 * reading, kMaxUpdatePause);
-  keep_objects(destination.document.definitions,
+  Definitions listed = destination.document.definitions;
+  keep_objects(listed,
                [&](std::string object) { return imported_.insert(std::move(object)).second; });
-  const auto& queues = source.document.definitions.queues;
-  queue_count_ = queues.size();
-  std::erase_if(stream_offsets_, [&](const auto& copy) { return !queues.contains(copy.first); });
-  obstacles_.clear();
-  if (!options_.follows) obstacles_ = find_obstacles(source);
+  for (const Definitions::Key& stream : streams_to_start(source, memory_)) {
+    // When going back, Segue stores the position itself.
+    memory_.streams.emplace(stream, options_.plan.to_rabbitmq
+                                        ? Result<LastCopy>(LastCopy())
+                                        : segue_.last_copy(stream, rabbitmq_origin(options_.plan)));
+  }
+  carry_out(plan_migration(options_.plan, source, destination, memory_, clock_.now()));
+  return {};
+}
 
-  const EffectiveSettings from(source.topology);
-  const EffectiveSettings to(destination.topology);
-  std::map<std::string, std::vector<ShovelRoute>> routes;  // by virtual host
-  for (const auto& [name, vhost] : source.topology.vhosts) routes[name];
-  for (const auto& [key, queue] : queues) {
-    if (!source.state(key).is_available) {
-      obstacles_[key] = "has no leader at the source";
-      stream_offsets_.erase(key);
-      continue;  // a count would be wrong, or would wait for the leader
-    }
-    const Definitions::Key target(key.first, merged_queue_name(key.second));
-    if (!destination.queues.contains(target)) {
-      obstacles_.try_emplace(key, "does not exist at the destination");
-    } else if (!destination.state(target).is_available) {
-      obstacles_[key] = "has no leader at the destination";
-    }
-    if (is_stream(queue) && !stream_offsets_.contains(key) &&
-        !source.state(key).migration_tags.empty()) {
-      if (printed_.insert(queue_label(key)).second)
-        console_.note("segue: another run is copying " + queue_label(key) +
-                      ", so this one does not");
-      continue;
-    }
-    Result<ShovelRoute> route = is_stream(queue)
-                                    ? stream_route(key)
-                                    : queue_route(source.state(key), destination.state(target),
-                                                  from.queue(key), to.queue(target));
-    if (!route) {
-      const auto& obstacle = obstacles_.try_emplace(key, route.status().message()).first->second;
-      if (printed_.insert(queue_label(key) + obstacle).second)
-        console_.note(fmt::format("segue: cannot copy {}: {}", queue_label(key), obstacle));
-      continue;
-    }
-    if (target != key && route->limits) {
-      // Both queues of an MQTT session fill one queue at once. The QoS 1 messages get room first.
-      DestinationLimits& limits = *route->limits;
-      limits.messages -= std::min(limits.messages, source.state(target).messages.value_or(0));
-      if (limits.bytes != UINT64_MAX)
-        limits.bytes -= std::min(limits.bytes, source.state(target).bytes);
-    }
-    route->takes_messages &= !obstacles_.contains(key);
-    routes[key.first].push_back(*std::move(route));
+void Migration::carry_out(MigrationPlan plan) {
+  memory_ = std::move(plan.memory);
+  obstacles_ = std::move(plan.obstacles);
+  for (const std::string& note : plan.notes) {
+    if (printed_.insert(note).second) console_.note("segue: " + note);
   }
-  if (!options_.follows) mirrors_.find_existing(source, destination);
-  const Status mirrored = options_.follows ? mirrors_.update(source, destination) : Status();
-  for (const auto& [key, mirror] : mirrors_.names()) {
-    ShovelRoute& route = routes[key.first].emplace_back(route_to(key.second));
-    route.queue = mirror;
-    route.target.mandatory = false;  // the events of a subscriber that has left are of no use
-  }
-  for (auto& [vhost, its_routes] : routes) {
-    Shovel::Options shovel{
-        options_.source, options_.destination,      kMigrationConnectionName, std::move(its_routes),
-        rate_,           /*once=*/!options_.follows};
+  const Status changed = change_source(plan.at_source);
+  for (auto& [vhost, routes] : plan.routes) {
+    Shovel::Options shovel{.source = options_.source,
+                           .destination = options_.destination,
+                           .name = kMigrationConnectionName,
+                           .routes = std::move(routes),
+                           .rate = rate_,
+                           .once = !options_.plan.follows,
+                           // The permissions in a new virtual host may be granted only later.
+                           .retries_login = has_started_};
     shovel.source.path = shovel.destination.path = vhost;
-    // The permissions in a new virtual host may be granted only later.
-    shovel.retries_login = has_started_;
-    if (destination.topology.vhosts.contains(vhost)) shovels_.set_routes(std::move(shovel));
+    shovels_.set_routes(std::move(shovel));
   }
   has_started_ = true;
-  if (!mirrored) report_failure(mirrored);
+  if (!changed) report_failure(changed);
+  for (const Definitions::Key& exchange : plan.exchanges_to_delete) {
+    if (const Status deleted = rabbitmq_.delete_exchange(exchange); !deleted)
+      return report_failure(deleted);
+  }
+}
+
+Status Migration::change_source(const CollectorPlan& plan) {
+  for (const v1::BindingDefinition& binding : plan.to_unbind)
+    SEGUE_RETURN_IF_ERROR(source_.unbind(binding));
+  Imported imported;
+  if (!plan.to_create.queues.empty() || !plan.to_create.bindings.empty()) {
+    SEGUE_ASSIGN_OR_RETURN(created, source_.import(plan.to_create, /*dry_run=*/false));
+    imported = std::move(created);
+  }
+  for (const Definitions::Key& mirror : plan.mirrors_to_delete)
+    SEGUE_RETURN_IF_ERROR(source_.delete_queue(mirror, Broker::Deletion::kAlways));
+  // Ignore a refusal. The queue has then just received a job or a consumer, and must stay.
+  for (const Definitions::Key& placeholder : plan.placeholders_to_delete)
+    (void)source_.delete_queue(placeholder, Broker::Deletion::kIfEmptyAndUnused);
+  if (imported.refusals.empty()) return {};
+  const auto& [object, reason] = imported.refusals.front();
+  return Status(Code::kPreconditionFailed,
+                fmt::format("a consumer that has moved misses messages, because the source refused "
+                            "the {}: {}",
+                            object, printable(reason)));
+}
+
+Status Migration::delete_private_exchanges() {
+  SEGUE_ASSIGN_OR_RETURN(view, rabbitmq_.read(options_.selection));
+  std::set<Definitions::Key> queues;
+  for (const auto& [exchange, queue] : view.private_exchanges)
+    queues.emplace(exchange.first, queue);
+  remove_queues(view.topology, [&](const auto& key, const auto&) { return !queues.contains(key); });
+  // The statistics may not show the messages that have just been moved.
+  SEGUE_RETURN_IF_ERROR(
+      recount(view, options_.plan.to_rabbitmq ? options_.destination : options_.source).status());
+  const std::vector<Definitions::Key> unused = unused_private_exchanges(view);
+  for (const Definitions::Key& exchange : unused)
+    SEGUE_RETURN_IF_ERROR(rabbitmq_.delete_exchange(exchange));
+  if (const std::size_t kept = view.private_exchanges.size() - unused.size(); kept > 0) {
+    console_.note(fmt::format(
+        "segue: RabbitMQ keeps {} named QUEUE{}EXCHANGE, to which applications may publish "
+        "retries; delete each one when the moved messages of its queue have been processed",
+        counted(kept, "exchange"), kPrivateExchangeInfix));
+  }
   return {};
 }
 
@@ -346,7 +292,7 @@ void Migration::follow() {
   const Status updated = update();
   if (console_.stop_requested()) return;
   if (!updated) report_failure(updated);
-  if (options_.to_rabbitmq || start < next_client_list_) return;
+  if (options_.plan.to_rabbitmq || start < next_client_list_) return;
   next_client_list_ = start + kClientListInterval;
   const auto clients = rabbitmq_.clients(options_.selection);
   if (!clients || std::exchange(listed_clients_, *clients) == *clients) return;
@@ -377,8 +323,9 @@ bool Migration::check_results(const BrokerView& source, ShovelGroup::Results& re
     } else if (!result.ready) {
       result.problem = "was not counted; run the command again";
     } else if (result.ready > 0u || result.refused > 0) {
-      result.problem = options_.follows ? "messages are left for a run without --follow"
-                                        : "messages have arrived meanwhile; run the command again";
+      result.problem = options_.plan.follows
+                           ? "messages are left for a run without --follow"
+                           : "messages have arrived meanwhile; run the command again";
     } else if (!state.is_available || state.messages != 0u) {
       // A queue without a leader counts as empty, and no count includes unacknowledged messages.
       result.ready = state.is_available ? state.messages : std::nullopt;
@@ -395,8 +342,8 @@ bool Migration::check_results(const BrokerView& source, ShovelGroup::Results& re
 Result<int> Migration::run() {
   const TimePoint started = clock_.now();
   SEGUE_RETURN_IF_ERROR(update());
-  shovels_.wait(options_.follows ? std::function<void()>([this] { follow(); }) : nullptr);
-  const bool is_interrupted = console_.stop_requested() && !options_.follows;
+  shovels_.wait(options_.plan.follows ? std::function<void()>([this] { follow(); }) : nullptr);
+  const bool is_interrupted = console_.stop_requested() && !options_.plan.follows;
   ShovelGroup::Results results;
   for (const TimePoint deadline = clock_.now() + kMaxStatisticsAge;;) {
     results = shovels_.results();
@@ -418,6 +365,10 @@ Result<int> Migration::run() {
   console_.end_progress();
   const int exit_code = shovels_.print_results(results);
   if (is_interrupted) return kExitInterrupted;
+  if (!options_.plan.follows) {
+    if (const Status deleted = delete_private_exchanges(); !deleted)
+      console_.note("segue: warning: cannot delete the unused exchanges: " + deleted.message());
+  }
   if (exit_code != kExitOk || is_complete_) return exit_code;
   return fail(console_, "no message is left, but see the lines \"left out\" and \"refused\" above",
               kExitRefused);

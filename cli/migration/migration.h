@@ -7,7 +7,6 @@
 #include <string>
 
 #include "cli/migration/migration_plan.h"
-#include "cli/migration/mirrors.h"
 #include "cli/migration/rabbitmq_cluster.h"
 #include "cli/migration/segue_cluster.h"
 #include "cli/shovel/shovel_group.h"
@@ -21,13 +20,9 @@ class Migration {
  public:
   struct Options {
     Selection selection;
-    bool to_rabbitmq = false;
-    /// If true, runs until it is interrupted, and moves messages only towards a consumer.
-    bool follows = false;
-    std::optional<std::uint64_t> rate;  // messages per second
-    BrokerUrl source;                   // for AMQP
+    PlanSettings plan;  // the run sets `consumer_tag`
+    BrokerUrl source;   // for AMQP
     BrokerUrl destination;
-    std::string rabbitmq_name;
     bool statistics_lag = false;  // at the source
     v1::ClusterStatusOk segue_status;
   };
@@ -55,14 +50,14 @@ class Migration {
  private:
   /// Reads both brokers, imports new objects, and brings the routes up to date.
   Status update();
-  /// Updates the counts in `source`. Returns false if it has lacked a consumer.
-  Result<bool> recount(BrokerView& source);
+  /// Updates the counts in the view of the broker at `url`. Returns false if the view has lacked a
+  /// consumer.
+  Result<bool> recount(BrokerView& view, const BrokerUrl& url);
   Status import_new(Definitions definitions);
-  ShovelRoute route_to(const std::string& queue) const;
-  /// Returns the route of a queue that is no stream. `from` and `to` have its effective settings.
-  ShovelRoute queue_route(const QueueState& source, const QueueState& destination,
-                          const v1::QueueDefinition& from, const v1::QueueDefinition& to) const;
-  Result<ShovelRoute> stream_route(const Definitions::Key& key);
+  void carry_out(MigrationPlan plan);
+  Status change_source(const CollectorPlan& plan);
+  /// Deletes the private exchanges in RabbitMQ that are no longer needed, and reports the others.
+  Status delete_private_exchanges();
   void report_failure(const Status& failure);
   /// Repeats update() when it is due, and reports failures and RabbitMQ's clients.
   void follow();
@@ -73,13 +68,11 @@ class Migration {
   Console& console_;
   RabbitMqCluster& rabbitmq_;
   SegueCluster& segue_;
-  const Options options_;
+  Options options_;
   Broker& source_;
   Broker& destination_;
-  const std::string consumer_tag_;
   const std::shared_ptr<PublishRate> rate_;
   SystemClock clock_;
-  Mirrors mirrors_{console_, source_};
   ShovelGroup shovels_{console_};
 
   bool is_complete_ = true;  // no object or client is left out or refused
@@ -89,10 +82,8 @@ class Migration {
   std::map<std::string, int> reads_;  // how many consecutive reads have found each other object
   /// Since when each auto-delete queue has been without a consumer. Unset before the first read.
   std::optional<std::map<Definitions::Key, TimePoint>> idle_since_;
-  std::map<Definitions::Key, SegueCluster::LastCopy>
-      stream_offsets_;                                 // where each copy has started
-  std::map<Definitions::Key, std::string> obstacles_;  // why a queue's messages are not taken
-  std::uint64_t queue_count_ = 0;                      // the selected queues
+  PlanMemory memory_;
+  std::map<Definitions::Key, std::string> obstacles_;  // of the last plan
   bool has_started_ = false;
   TimePoint next_update_{};
   TimePoint next_client_list_{};

@@ -3,344 +3,235 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <iterator>
-#include <tuple>
 
-#include "common/base/utf8.h"
-#include "common/config/config.h"
-#include "common/names/mqtt_names.h"
-#include "common/routing/exchange_router.h"
+#include "cli/migration/topology.h"
+#include "common/base/checksum.h"
+#include "common/definitions/mqtt_sessions.h"
 #include "common/rules/queue_arguments.h"
-#include "common/rules/queue_policies.h"
-#include "common/text/number_format.h"
 
 namespace segue::cli {
 
 namespace {
 
-// Below this limit, a few interruptions of a migration could use up a message's deliveries.
-constexpr std::int64_t kLowDeliveryLimit = 5;
-constexpr std::int64_t kShortTtlMs = 10'000;
+// The most unacknowledged messages of a queue. While following, the destination gets a backlog of
+// up to two windows.
+constexpr std::uint64_t kFollowWindow = 100;
+constexpr std::uint64_t kMaxWindow = 1000;
+// In the last step, the queues share this many unacknowledged messages, within the limits above.
+constexpr std::uint64_t kSharedWindow = 20'000;
+// By then, a shovel declares the exchange again before it uses it.
+constexpr Duration kUnboundExchangeGrace = 2 * PrivateExchanges::kMaxIdleTime;
 
-/// Searches the paths that dead letters can take. Where it cannot know the routing key or the
-/// headers, it assumes that every binding matches.
-class DeadLetterPaths {
+class Planner {
  public:
-  explicit DeadLetterPaths(const BrokerView& view) : view_(view), settings_(view.topology) {
-    for (const v1::BindingDefinition& binding : view.topology.bindings)
-      bindings_[{binding.vhost(), binding.exchange()}].push_back(&binding);
-  }
+  Planner(const PlanSettings& settings, const BrokerView& source, const BrokerView& destination,
+          const PlanMemory& memory)
+      : settings_(settings), source_(source), destination_(destination), memory_(memory) {}
 
-  /// Returns the names of the queues that the dead letters of `queue` can reach.
-  const std::set<std::string>& targets(const Definitions::Key& queue) {
-    const auto [known, is_new] = targets_.try_emplace(dead_letter_hop(queue, std::nullopt));
-    if (is_new && known->first) known->second = search(*known->first);
-    return known->second;
+  MigrationPlan run(TimePoint now) && {
+    if (!settings_.follows) plan_.obstacles = find_obstacles(source_);
+    for (const auto& [name, vhost] : source_.topology.vhosts) plan_.routes[name];
+    for (const auto& [key, queue] : source_.document.definitions.queues) add_queue(key, queue);
+    add_collectors(now);
+    std::erase_if(plan_.routes, [&](const auto& vhost) {
+      return !destination_.topology.vhosts.contains(vhost.first);
+    });
+    if (settings_.follows && settings_.to_rabbitmq) delete_unbound_exchanges(now);
+    return std::move(plan_);
   }
 
  private:
-  using RoutingKey = std::optional<std::string>;        // unset if it can be any
-  using Hop = std::pair<Definitions::Key, RoutingKey>;  // a message that arrives at an exchange
-
-  std::optional<Hop> dead_letter_hop(const Definitions::Key& queue, const RoutingKey& key) const {
-    const v1::QueueDefinition effective = settings_.queue(queue);
-    if (value_of(effective, kDeadLetterExchange) == nullptr) return std::nullopt;
-    const bool sets_key = value_of(effective, kDeadLetterRoutingKey) != nullptr;
-    return Hop{{queue.first, text_of(effective, kDeadLetterExchange)},
-               sets_key ? text_of(effective, kDeadLetterRoutingKey) : key};
+  void add_queue(const Definitions::Key& key, const v1::QueueDefinition& queue) {
+    if (!source_.state(key).is_available) {
+      plan_.obstacles[key] = "has no leader at the source";
+      return;  // a count would be wrong, or would wait for the leader
+    }
+    const Definitions::Key target(key.first, merged_queue_name(key.second));
+    if (!destination_.queues.contains(target)) {
+      plan_.obstacles.try_emplace(key, "does not exist at the destination");
+    } else if (!destination_.state(target).is_available) {
+      plan_.obstacles[key] = "has no leader at the destination";
+    }
+    std::optional<ShovelRoute> route =
+        is_stream(queue) ? stream_route(key) : queue_route(key, target);
+    if (!route) return;
+    route->takes_messages &= !plan_.obstacles.contains(key);
+    plan_.routes[key.first].push_back(*std::move(route));
   }
 
-  std::set<std::string> search(const Hop& first) {
-    const std::string& vhost = first.first.first;
-    std::set<Hop> seen;
-    std::set<std::string> reached;
-    for (std::vector<Hop> open = {first}; !open.empty();) {
-      const Hop hop = open.back();
-      open.pop_back();
-      if (!seen.insert(hop).second) continue;
-      const auto& [exchange, key] = hop;
-      std::vector<std::string> queues;
-      if (exchange.second.empty()) queues = default_targets(vhost, key);
-      for (const v1::BindingDefinition* binding : bindings_[exchange]) {
-        if (key && !may_match(*binding, *key)) continue;
-        if (!binding->queue().empty()) queues.push_back(binding->queue());
-        if (binding->queue().empty()) open.push_back({{vhost, binding->to_exchange()}, key});
-      }
-      if (std::string alternate = settings_.alternate_exchange(exchange); !alternate.empty())
-        open.push_back({{vhost, std::move(alternate)}, key});
-      for (const std::string& queue : queues) {
-        reached.insert(queue);
-        if (const auto next = dead_letter_hop({vhost, queue}, key)) open.push_back(*next);
+  ShovelRoute route_to(const std::string& queue) const {
+    const std::uint64_t share = kSharedWindow / (source_.document.definitions.queues.size() + 1);
+    const std::uint64_t window =
+        settings_.follows ? kFollowWindow : std::clamp(share, kFollowWindow, kMaxWindow);
+    using enum AmqpTarget::Keeps;
+    return {
+        .queue = queue,
+        .target = {"", merged_queue_name(queue), settings_.to_rabbitmq ? kRoutingKey : kRoute},
+        .pulls = false,
+        .consumer_tag = settings_.consumer_tag,
+        .window = static_cast<std::uint16_t>(std::min(window, settings_.rate.value_or(window)))};
+  }
+
+  /// Returns true if the queue's whole backlog must follow. It must not while another run takes
+  /// messages from the destination, or two runs would pass them back and forth.
+  bool has_moved(const Definitions::Key& target) const {
+    return matches_any(settings_.moved_patterns, target.second) &&
+           destination_.state(target).migration_tags.empty();
+  }
+
+  ShovelRoute queue_route(const Definitions::Key& key, const Definitions::Key& target) const {
+    const QueueState& source = source_.state(key);
+    const v1::QueueDefinition from = source_settings_.queue(key);
+    ShovelRoute route = route_to(key.second);
+    route.pulls = from.auto_delete();
+    // The shovel itself sees the source's consumers, and sooner than its statistics show them.
+    const bool is_wanted = destination_.state(target).is_consumed() || has_moved(target);
+    route.takes_messages = !settings_.follows || (is_wanted && !source.is_polled());
+    const auto is_other_run = [&](const std::string& tag) { return tag != settings_.consumer_tag; };
+    route.tolerated_consumers =
+        static_cast<std::uint32_t>(std::ranges::count_if(source.migration_tags, is_other_run));
+    route.counts_cancelled_consumer = is_quorum(from) && !settings_.to_rabbitmq;
+    route.delivery_limit = redeliveries_of(from);
+    // With a full window, no delivery can cross a cancellation and be discarded.
+    if (route.counts_cancelled_consumer && route.delivery_limit <= 1) route.window = 1;
+    route.limits = limits_of(target);
+    if (!route.limits) return route;
+    DestinationLimits& limits = *route.limits;
+    if (limits.follows)
+      route.window = std::clamp<std::uint64_t>(limits.messages / 2, 1, route.window);
+    if (target != key) {
+      // Both queues of an MQTT session fill one queue at once. The QoS 1 messages get room first.
+      limits.messages -= std::min(limits.messages, source_.state(target).messages.value_or(0));
+      if (limits.bytes != UINT64_MAX)
+        limits.bytes -= std::min(limits.bytes, source_.state(target).bytes);
+    }
+    return route;
+  }
+
+  std::optional<DestinationLimits> limits_of(const Definitions::Key& target) const {
+    const QueueState& state = destination_.state(target);
+    const v1::QueueDefinition effective = destination_settings_.queue(target);
+    const std::optional<std::int64_t> length = number_of(effective, kMaxLength);
+    const std::optional<std::int64_t> bytes = number_of(effective, kMaxLengthBytes);
+    const bool feeds_consumer = settings_.follows && !has_moved(target);
+    // No other connection may count an exclusive queue.
+    if (state.exclusive || (!feeds_consumer && !length && !bytes)) return std::nullopt;
+    DestinationLimits limits{
+        .messages = std::min<std::uint64_t>(length.value_or(UINT32_MAX), UINT32_MAX),
+        .bytes = bytes ? static_cast<std::uint64_t>(*bytes) : UINT64_MAX,
+        .used_messages = state.ready,
+        .used_bytes = state.ready_bytes,
+        .follows = settings_.follows,
+        .needs_consumer = feeds_consumer && !state.is_polled()};
+    if (settings_.follows) limits.messages = std::max<std::uint64_t>(limits.messages, 1);
+    if (feeds_consumer) limits.messages = std::min(limits.messages, 2 * kFollowWindow);
+    return limits;
+  }
+
+  std::optional<ShovelRoute> stream_route(const Definitions::Key& key) {
+    const auto start = memory_.streams.find(key);
+    if (start == memory_.streams.end()) {
+      plan_.notes.push_back("another run is copying " + queue_label(key) +
+                            ", so this one does not");
+      return std::nullopt;
+    }
+    const Result<LastCopy>& last = start->second;
+    if (!last) {
+      const auto obstacle = plan_.obstacles.try_emplace(key, last.status().message()).first;
+      plan_.notes.push_back(fmt::format("cannot copy {}: {}", queue_label(key), obstacle->second));
+      return std::nullopt;
+    }
+    plan_.memory.streams.insert(*start);
+    ShovelRoute route = route_to(key.second);
+    route.offset = last->offset;
+    route.copied_hash = last->hash;
+    // Mark each copy with its origin, so that a run in the other direction does not copy it back.
+    route.target.origin = rabbitmq_origin(settings_);
+    route.skipped_origin = "segue";
+    if (settings_.to_rabbitmq) {
+      std::swap(route.target.origin, route.skipped_origin);
+      route.stores_position = true;
+      route.consumer_tag =
+          fmt::format("{}{:016x}", kMigrationTagPrefix, xxh3_64(settings_.rabbitmq_name));
+    }
+    return route;
+  }
+
+  void add_collectors(TimePoint now) {
+    CollectorPlan& collectors = plan_.at_source;
+    if (settings_.follows) {
+      collectors = plan_collectors(source_, destination_, memory_.collectors, now);
+    } else {
+      collectors.next = existing_mirrors(source_, destination_);
+    }
+    plan_.memory.collectors = collectors.next;
+    plan_.notes.insert(plan_.notes.end(), collectors.notes.begin(), collectors.notes.end());
+    // A placeholder needs no route of its own, because it is an ordinary queue of the source.
+    for (const auto& [key, mirror] : collectors.next.mirrors) {
+      ShovelRoute& route = plan_.routes[key.first].emplace_back(route_to(key.second));
+      route.queue = mirror;
+      route.target.mandatory = false;  // the events of a subscriber that has left are of no use
+    }
+  }
+
+  void delete_unbound_exchanges(TimePoint now) {
+    for (const auto& [exchange, queue] : destination_.private_exchanges) {
+      if (!queue.empty()) continue;
+      const auto known = memory_.unbound_since.find(exchange);
+      const TimePoint since = known == memory_.unbound_since.end() ? now : known->second;
+      if (now - since < kUnboundExchangeGrace) {
+        plan_.memory.unbound_since[exchange] = since;
+      } else {
+        plan_.exchanges_to_delete.push_back(exchange);
       }
     }
-    return reached;
   }
 
-  std::vector<std::string> default_targets(const std::string& vhost, const RoutingKey& key) const {
-    if (key) return {*key};
-    std::vector<std::string> all;
-    for (const auto& [queue, state] : view_.queues) {
-      if (queue.first == vhost) all.push_back(queue.second);
-    }
-    return all;
-  }
-
-  bool may_match(const v1::BindingDefinition& binding, const std::string& key) const {
-    const auto declared = view_.topology.exchanges.find({binding.vhost(), binding.exchange()});
-    const std::string_view type =
-        declared == view_.topology.exchanges.end()
-            ? std::string_view(binding.exchange())
-            : routing_type(declared->second.type(), declared->second.arguments());
-    if (type == "direct" || type == "amq.direct") return binding.routing_key() == key;
-    if (type != "topic" && type != "amq.topic") return true;
-    const auto router = make_exchange_router("topic", {});
-    if (!(*router)->bind({BindingNumber{1}, QueueId{1}, "", binding.routing_key(), {}}))
-      return true;
-    std::vector<RouteTarget> targets;
-    (*router)->match({key, v1::Properties::default_instance()}, targets);
-    return !targets.empty();
-  }
-
-  const BrokerView& view_;
-  const EffectiveSettings settings_;
-  std::map<Definitions::Key, std::vector<const v1::BindingDefinition*>> bindings_;  // by exchange
-  std::map<std::optional<Hop>, std::set<std::string>> targets_;  // the results of search()
+  const PlanSettings& settings_;
+  const BrokerView& source_;
+  const BrokerView& destination_;
+  const PlanMemory& memory_;
+  const EffectiveSettings source_settings_{source_};
+  const EffectiveSettings destination_settings_{destination_};
+  MigrationPlan plan_;
 };
-
-/// Adds a note about all of `queues` at once, which names the first.
-void note_queues(const std::vector<Definitions::Key>& queues, const char* text,
-                 std::vector<DefinitionNote>& notes) {
-  if (queues.empty()) return;
-  const std::string others = queues.size() > 1 ? " and " + counted(queues.size() - 1, "other") : "";
-  notes.push_back({false, queue_label(queues.front()) + others, text});
-}
 
 }  // namespace
 
-EffectiveSettings::EffectiveSettings(const Definitions& topology)
-    : topology_(topology),
-      rules_(catalog_of(
-          {.policies = topology.policies, .operator_policies = topology.operator_policies})) {}
-
-v1::QueueDefinition EffectiveSettings::queue(const Definitions::Key& key) const {
-  const auto found = topology_.queues.find(key);
-  const v1::QueueDefinition& declared =
-      found == topology_.queues.end() ? v1::QueueDefinition::default_instance() : found->second;
-  Policies::Matches matches;
-  rules_.policies().match(policy_target(declared), key.first, key.second, matches);
-  return with_policies(declared, matches);
+std::string rabbitmq_origin(const PlanSettings& settings) {
+  return "rabbitmq/" + settings.rabbitmq_name;
 }
 
-std::string EffectiveSettings::alternate_exchange(const Definitions::Key& key) const {
-  if (const auto found = topology_.exchanges.find(key); found != topology_.exchanges.end()) {
-    const auto& arguments = found->second.arguments();
-    const auto named = arguments.find(std::string(kAlternateExchange));
-    if (named != arguments.end()) return named->second.string_value();
-  }
-  return std::string(rules_.policies().alternate_of(key.first, key.second).exchange);
-}
-
-std::int64_t redeliveries_of(const v1::QueueDefinition& effective) {
-  const std::int64_t limit = number_of(effective, kDeliveryLimit)
-                                 .value_or(is_quorum(effective) ? kDefaultDeliveryLimit : -1);
-  return limit < 0 ? INT64_MAX : limit;
-}
-
-std::string consumers_text(const QueueState& queue) {
-  return queue.consumers > 0 ? "has " + counted(queue.consumers, "consumer") + " at the source"
-                             : "a client has recently polled it at the source";
-}
-
-std::map<Definitions::Key, std::string> find_obstacles(const BrokerView& source) {
-  std::map<Definitions::Key, std::string> obstacles;
-  DeadLetterPaths paths(source);
+std::vector<Definitions::Key> streams_to_start(const BrokerView& source, const PlanMemory& memory) {
+  std::vector<Definitions::Key> streams;
   for (const auto& [key, queue] : source.document.definitions.queues) {
     const QueueState& state = source.state(key);
-    if (!state.is_available) {
-      obstacles[key] = "has no leader at the source";
-    } else if (is_stream(queue)) {
-      continue;
-    } else if (state.is_consumed()) {
-      obstacles[key] = consumers_text(state);
-    } else {
-      for (const std::string& name : paths.targets(key)) {
-        const QueueState& target = source.state({key.first, name});
-        if (!target.is_consumed() && !target.exclusive) continue;
-        obstacles[key] =
-            fmt::format("its dead letters can reach queue {}, which is consumed at the source",
-                        in_quotes(name));
-        break;
-      }
-    }
+    if (is_stream(queue) && state.is_available && state.migration_tags.empty() &&
+        !memory.streams.contains(key))
+      streams.push_back(key);
   }
-  return obstacles;
+  return streams;
 }
 
-Definitions needed_definitions(const BrokerView& source) {
-  Definitions needed = source.document.definitions;
-  std::set<Definitions::Key> unselected;
-  for (const auto& [key, queue] : source.topology.queues) {
-    if (!queue.auto_delete() && !key.second.starts_with(kMirrorPrefix) &&
-        !needed.queues.contains(key))
-      unselected.insert(key);
-  }
-  if (unselected.empty()) return needed;
-  DeadLetterPaths paths(source);
-  std::set<Definitions::Key> added;
-  for (const auto& [key, queue] : source.document.definitions.queues) {
-    for (const std::string& name : paths.targets(key))
-      added.insert(unselected.extract({key.first, name}));
-  }
-  for (const Definitions::Key& key : added) needed.queues[key] = source.topology.queues.at(key);
-  for (const v1::BindingDefinition& binding : source.topology.bindings) {
-    if (added.contains({binding.vhost(), binding.queue()})) needed.bindings.push_back(binding);
-  }
-  return needed;
+MigrationPlan plan_migration(const PlanSettings& settings, const BrokerView& source,
+                             const BrokerView& destination, const PlanMemory& memory,
+                             TimePoint now) {
+  return Planner(settings, source, destination, memory).run(now);
 }
 
-void leave_mqtt_sessions(BrokerView& source, bool to_rabbitmq) {
-  const auto is_session = [](const auto& queue) {
-    return is_mqtt_session_queue(queue.first.second);
-  };
-  std::erase_if(source.topology.queues, is_session);
-  if (std::ranges::none_of(source.document.definitions.queues, is_session)) return;
-  remove_queues(source.document.definitions,
-                [](const auto& key, const auto&) { return is_mqtt_session_queue(key.second); });
-  source.document.notes.push_back(
-      {true, "MQTT sessions",
-       to_rabbitmq ? "cannot move to RabbitMQ, where their messages would lose their topics; a "
-                     "client that goes back must subscribe again"
-                   : "do not follow their clients; disconnect the clients, and move the sessions "
-                     "with a run without --follow before the clients connect to Segue"});
-}
-
-bool is_stomp_subscription(std::string_view queue) {
-  return queue.starts_with("stomp-subscription-");
-}
-
-std::vector<DefinitionNote> find_plugin_differences(const BrokerView& source,
-                                                    const std::set<std::string>& listeners,
-                                                    const v1::ClusterStatusOk& segue) {
-  std::vector<DefinitionNote> notes;
-  // Returns false if RabbitMQ does not use the protocol.
-  const auto check_listeners = [&](const std::string& protocol, const auto& is_its_queue) {
-    const auto is_its = [&](const std::string& name) {
-      return name.find(protocol) != std::string::npos;
-    };
-    std::set<std::string> missing;
-    std::ranges::copy_if(listeners, std::inserter(missing, missing.end()), is_its);
-    const auto has_its_name = [&](const auto& queue) { return is_its_queue(queue.first.second); };
-    if (missing.empty() && std::ranges::none_of(source.queues, has_its_name)) return false;
-    bool is_served = false;
-    for (const v1::RouterDescription& router : segue.routers()) {
-      for (const v1::Listener& listener : router.listeners()) {
-        is_served |= is_its(listener.protocol());
-        missing.erase(listener.protocol());
-      }
-    }
-    // RabbitMQ's plugin may have been disabled for the move.
-    if (missing.empty() && !is_served) missing = {protocol};
-    for (const std::string& name : missing) {
-      notes.push_back({false, "listener " + in_quotes(name),
-                       fmt::format("Segue has no such listener; set routers[].{0}_listen, "
-                                   "{0}s_listen, web_{0}_listen or web_{0}s_listen",
-                                   protocol)});
-    }
-    return true;
-  };
-  check_listeners("stomp", is_stomp_subscription);
-  if (!check_listeners("mqtt", is_mqtt_session_queue)) return notes;
-  notes.push_back(
-      {false, "MQTT",
-       "retained messages and delayed wills are not moved; publish the retained messages again"});
-  const auto outlasts_default = [](const auto& queue) {
-    return is_mqtt_session_queue(queue.first.second) &&
-           number_of(queue.second, kExpires).value_or(INT64_MAX) >
-               MqttConfig().max_session_expiry.count();
-  };
-  if (std::ranges::any_of(source.document.definitions.queues, outlasts_default)) {
-    notes.push_back({false, "MQTT sessions",
-                     "some are kept for more than a day, which is Segue's default limit; raise "
-                     "mqtt.max_session_expiry before their clients connect"});
+std::vector<Definitions::Key> unused_private_exchanges(const BrokerView& broker) {
+  std::vector<Definitions::Key> unused;
+  for (const auto& [exchange, name] : broker.private_exchanges) {
+    const Definitions::Key key(exchange.first, name);
+    const QueueState& state = broker.state(key);
+    const auto selected = broker.document.definitions.queues.find(key);
+    // A stream keeps its messages, although its count may not show them yet.
+    const bool is_idle = selected != broker.document.definitions.queues.end() &&
+                         !is_stream(selected->second) && state.is_available &&
+                         state.messages == 0u && !state.is_consumed();
+    if (name.empty() || is_idle) unused.push_back(exchange);
   }
-  return notes;
-}
-
-std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_rabbitmq) {
-  std::vector<DefinitionNote> notes;
-  const EffectiveSettings settings(source.topology);
-  const Definitions& selected = source.document.definitions;
-  std::set<Definitions::Key> exchanges;  // that route to a selected queue
-  for (const auto& binding : selected.bindings)
-    exchanges.emplace(binding.vhost(), binding.exchange());
-  for (const auto& [key, queue] : selected.queues) {
-    const v1::QueueDefinition effective = settings.queue(key);
-    const auto note = [&, label = queue_label(key)](std::string text) {
-      notes.push_back({false, label, std::move(text)});
-    };
-    if (is_stream(queue))
-      note("is a stream, whose copy has other offsets; its readers cannot reuse a saved offset");
-    if (const auto ttl = number_of(effective, kMessageTtl))
-      note(fmt::format("its time to live of {} ms starts again for each moved message",
-                       grouped(*ttl)));
-    if (number_of(effective, kMessageTtl).value_or(INT64_MAX) < kShortTtlMs &&
-        source.state(key).is_consumed()) {
-      note(
-          "a switch of its consumers can pause it for longer than its time to live; start the new "
-          "consumers 10 seconds before you stop the old ones");
-    }
-    if (const std::int64_t limit = redeliveries_of(effective); limit < kLowDeliveryLimit) {
-      note(fmt::format(
-          "has a delivery limit of {}, and a crash of the migration or a switch of the consumers "
-          "can count as a delivery of the messages in transit; raise the limit first",
-          limit));
-    }
-  }
-  std::set<Definitions::Key> bound;
-  std::set<Definitions::Key> unselected;
-  for (const v1::BindingDefinition& binding : source.topology.bindings) {
-    const Definitions::Key key(binding.vhost(), binding.queue());
-    if (binding.queue().empty() || key.second.starts_with(kMirrorPrefix)) continue;
-    bound.insert(key);
-    const QueueState& state = source.state(key);
-    if (!state.exclusive && !state.auto_delete && !selected.queues.contains(key) &&
-        !is_mqtt_session_queue(key.second) &&
-        exchanges.contains({binding.vhost(), binding.exchange()}))
-      unselected.insert(key);
-  }
-  std::vector<Definitions::Key> subscribers, requesters;
-  for (const auto& [key, state] : source.queues) {
-    if (state.exclusive || (state.auto_delete && state.consumers > 0))
-      (bound.contains(key) ? subscribers : requesters).push_back(key);
-  }
-  note_queues(
-      {unselected.begin(), unselected.end()},
-      "is not selected, but shares an exchange with a selected queue; a publisher that moves "
-      "reaches it only if a run in each direction selects it",
-      notes);
-  note_queues(
-      subscribers,
-      "is a subscriber's exclusive or auto-delete queue; a subscriber that moves misses the "
-      "events until --follow has mirrored its bindings",
-      notes);
-  note_queues(requesters, "is exclusive or auto-delete, and may receive replies", notes);
-  notes.push_back(
-      {false, "request and reply",
-       "a reply to a temporary queue or to amq.rabbitmq.reply-to does not cross between "
-       "the brokers; switch both sides together"});
-  notes.push_back({false, "messages with an expiration", "their time to live starts again"});
-  notes.push_back(
-      {false, "messages from AMQP 1.0 publishers",
-       "move as AMQP 0-9-1 messages, and lose properties such as subject and group-sequence; "
-       "see docs/how-to/migrate-from-rabbitmq.md"});
-  if (!to_rabbitmq) return notes;
-  notes.push_back({false, "routes",
-                   "RabbitMQ cannot keep a message's exchange and routing key; consumers see the "
-                   "default exchange and the queue's name"});
-  notes.push_back({false, "retried messages", "RabbitMQ 4 starts the counts in x-death again"});
-  notes.push_back({false, "messages with a user_id",
-                   "RabbitMQ refuses them unless the migration's user has the tag 'impersonator'"});
-  return notes;
+  return unused;
 }
 
 }  // namespace segue::cli

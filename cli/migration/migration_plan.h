@@ -1,64 +1,67 @@
 #pragma once
 
-// Decides from the views of the brokers what a migration may move, and what will differ. No I/O.
+// Decides from the views of both brokers what a migration does next. No I/O.
 
+#include <cstdint>
 #include <map>
-#include <set>
+#include <optional>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "cli/migration/broker.h"
-#include "segue/v1/client.pb.h"
+#include "cli/migration/mirrors.h"
+#include "cli/shovel/source_queue.h"
 
 namespace segue::cli {
 
-/// Merges a broker's policies into its queues and exchanges.
-class EffectiveSettings {
- public:
-  /// `topology` must outlive this object.
-  explicit EffectiveSettings(const Definitions& topology);
-
-  /// Returns a definition without arguments if the queue is unknown.
-  v1::QueueDefinition queue(const Definitions::Key& key) const;
-  /// Returns "" if the exchange has no alternate exchange.
-  std::string alternate_exchange(const Definitions::Key& key) const;
-
- private:
-  const Definitions& topology_;
-  const CatalogState rules_;
+/// The settings of a run that its plans depend on.
+struct PlanSettings {
+  bool to_rabbitmq = false;
+  /// If true, runs until it is interrupted, and moves messages only towards a consumer.
+  bool follows = false;
+  /// The queues whose messages follow even without a consumer; see matches_any().
+  std::vector<std::string> moved_patterns = {};
+  std::optional<std::uint64_t> rate = {};  // messages per second
+  std::string rabbitmq_name = {};          // identifies that cluster
+  std::string consumer_tag = {};           // identifies the run
 };
 
-/// Returns how often the queue redelivers a message before it discards it, or INT64_MAX.
-std::int64_t redeliveries_of(const v1::QueueDefinition& effective);
+/// What one plan passes on to the next.
+struct PlanMemory {
+  Collectors collectors = {};
+  /// Where the copy of each stream has started, or why that is unknown. Before each plan, the
+  /// caller adds the streams that streams_to_start() returns.
+  std::map<Definitions::Key, Result<LastCopy>> streams = {};
+  /// Since when each private exchange at the destination has been without its queue.
+  std::map<Definitions::Key, TimePoint> unbound_since = {};
+};
 
-/// Describes the queue's consumers, such as "has 2 consumers at the source".
-std::string consumers_text(const QueueState& queue);
+struct MigrationPlan {
+  PlanMemory memory;
+  /// All routes of each virtual host that exists on both brokers.
+  std::map<std::string, std::vector<ShovelRoute>> routes;
+  /// Why the messages of a selected queue are not taken, for each such queue.
+  std::map<Definitions::Key, std::string> obstacles;
+  CollectorPlan at_source;
+  std::vector<Definitions::Key> exchanges_to_delete;  // in RabbitMQ
+  std::vector<std::string> notes;                     // for the operator; later plans repeat them
+};
 
-/// Returns why the last step must leave a selected queue at the source, for each such queue.
+/// Returns the AmqpTarget::origin of the copies of RabbitMQ's streams.
+std::string rabbitmq_origin(const PlanSettings& settings);
+
+/// Returns the selected streams that this run is not copying yet, and that no other run is copying.
+std::vector<Definitions::Key> streams_to_start(const BrokerView& source, const PlanMemory& memory);
+
+/// Returns the routes that the shovels must have now, and the changes that those need.
+MigrationPlan plan_migration(const PlanSettings& settings, const BrokerView& source,
+                             const BrokerView& destination, const PlanMemory& memory,
+                             TimePoint now);
+
+/// Returns the private exchanges that no moved message can refer to. Requires current counts.
 ///
-/// It must not take a queue that has a consumer there, or whose dead letters can reach such a
-/// queue. A retry queue is of that kind: its messages belong to the consumer of its work queue.
-std::map<Definitions::Key, std::string> find_obstacles(const BrokerView& source);
-
-/// Returns the selected definitions, and the other queues that dead letters of the selected queues
-/// can reach. Without those, a message that expires at the destination would vanish.
-Definitions needed_definitions(const BrokerView& source);
-
-/// Removes the MQTT sessions from `source` with a note, for a run that follows or goes back. A
-/// lasting run would keep every session from expiring, and would not copy an UNSUBSCRIBE.
-void leave_mqtt_sessions(BrokerView& source, bool to_rabbitmq);
-
-/// Returns true for the name of a queue that a STOMP subscription has declared.
-bool is_stomp_subscription(std::string_view queue);
-
-/// Returns what RabbitMQ's MQTT and STOMP clients will miss in Segue, if it has any. `listeners`
-/// are the protocols of its listeners for them.
-std::vector<DefinitionNote> find_plugin_differences(const BrokerView& source,
-                                                    const std::set<std::string>& listeners,
-                                                    const v1::ClusterStatusOk& segue);
-
-/// Returns what the applications will notice about moved messages.
-std::vector<DefinitionNote> find_differences(const BrokerView& source, bool to_rabbitmq);
+/// An application may publish a retry to the exchange from which it has received a message, also
+/// after it has acknowledged that message. So an exchange stays while its queue has a consumer.
+std::vector<Definitions::Key> unused_private_exchanges(const BrokerView& broker);
 
 }  // namespace segue::cli

@@ -4,8 +4,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "cli/migration/migration_plan.h"
 #include "cli/migration/rabbitmq_objects.h"
+#include "cli/migration/topology.h"
 #include "common/definitions/definitions_rabbitmq.h"
 #include "common/json/objects/object_json.h"
 #include "common/json/reader/json_members.h"
@@ -19,6 +19,10 @@ constexpr std::size_t kObjectsPerImport = 100;
 
 std::string text_in(const JsonValue& object, const char* member) {
   return Members(object, "").text(member, "");
+}
+
+std::string path_of(const char* kind, const Definitions::Key& object) {
+  return fmt::format("{}/{}/{}", kind, percent_encode(object.first), percent_encode(object.second));
 }
 
 /// Removes the items of the list `section` for which `keeps` returns false.
@@ -101,9 +105,7 @@ Result<BrokerView> RabbitMqCluster::read(const Selection& selection) {
   // Remove the unselected queues first, or the report would contain notes about them.
   const auto is_selected = [&](const JsonValue& item, const char* member) {
     const Definitions::Key key(text_in(item, "vhost"), text_in(item, member));
-    const bool is_generated =
-        (key.second.starts_with("amq.") || is_stomp_subscription(key.second)) &&
-        view.state(key).auto_delete;
+    const bool is_generated = has_generated_name(key.second) && view.state(key).auto_delete;
     return selection.has_queue(key) && !is_generated && !is_delayed_will(key.second);
   };
   keep_items(document, "queues",
@@ -114,6 +116,7 @@ Result<BrokerView> RabbitMqCluster::read(const Selection& selection) {
   });
   SEGUE_RETURN_IF_ERROR(convert(document, view.document));
   selection.select_users(view.document.definitions);
+  view.set_private_exchanges_aside();
   for (auto& [key, queue] : view.queues) {
     // A mirror could not give such a subscriber the topic of a message.
     if (is_mqtt_session_queue(key.second)) queue.exclusive = queue.auto_delete = false;
@@ -124,7 +127,7 @@ Result<BrokerView> RabbitMqCluster::read(const Selection& selection) {
 Status RabbitMqCluster::read_queues(const Selection& selection, BrokerView& view) const {
   SEGUE_ASSIGN_OR_RETURN(
       queues, get("queues?allow_down=true&msg_rates_age=10&msg_rates_incr=5&columns=vhost,name,"
-                  "state,exclusive,auto_delete,messages,messages_delayed,message_bytes,"
+                  "state,exclusive,auto_delete,arguments,messages,messages_delayed,message_bytes,"
                   "messages_ready,message_bytes_ready,recent_gets,message_stats.get_details,"
                   "message_stats.get_no_ack_details,message_stats.get_empty_details"));
   for (const JsonValue& item : queues) {
@@ -132,7 +135,8 @@ Status RabbitMqCluster::read_queues(const Selection& selection, BrokerView& view
     if (!item.is_object() || !selection.has_vhost(queue.text("vhost"))) continue;
     const std::string state = queue.text("state", "running");
     const std::optional<std::uint64_t> messages = queue.limit("messages");
-    view.queues[{queue.text("vhost"), queue.text("name")}] = {
+    QueueState& listed = view.queues[{queue.text("vhost"), queue.text("name")}];
+    listed = {
         .is_available = state == "running" || state == "idle" || state == "flow",
         .exclusive = queue.boolean("exclusive", false),
         .auto_delete = queue.boolean("auto_delete", false),
@@ -141,6 +145,8 @@ Status RabbitMqCluster::read_queues(const Selection& selection, BrokerView& view
         .ready = queue.limit("messages_ready").value_or(0),
         .ready_bytes = queue.limit("message_bytes_ready").value_or(0),
         .recent_gets = has_recent_gets(item)};
+    if (listed.exclusive || listed.auto_delete)
+      listed.temporary_arguments = queue.fields("arguments");
   }
   const Result<JsonValue> consumers = get("consumers?columns=queue,consumer_tag");
   if (!consumers) {
@@ -235,10 +241,14 @@ Status RabbitMqCluster::unbind(const v1::BindingDefinition& binding) {
   return {};
 }
 
-Status RabbitMqCluster::delete_queue(const Definitions::Key& queue) {
-  const std::string path =
-      "queues/" + percent_encode(queue.first) + "/" + percent_encode(queue.second);
-  return call_management_api(api_, path, "DELETE").status();
+Status RabbitMqCluster::delete_queue(const Definitions::Key& queue, Deletion deletion) {
+  const char* const conditions =
+      deletion == Deletion::kAlways ? "" : "?if-empty=true&if-unused=true";
+  return call_management_api(api_, path_of("queues", queue) + conditions, "DELETE").status();
+}
+
+Status RabbitMqCluster::delete_exchange(const Definitions::Key& exchange) {
+  return call_management_api(api_, path_of("exchanges", exchange), "DELETE").status();
 }
 
 Result<RabbitMqCluster::Overview> RabbitMqCluster::overview() const {
@@ -327,9 +337,11 @@ std::vector<DefinitionNote> client_notes(const std::set<RabbitMqCluster::Client>
                        "after the certificate's common name"});
     }
     if (client.protocol != "AMQP 1-0") continue;
-    notes.push_back({false, client.label,
-                     "uses AMQP 1.0; check that it needs neither filter expressions nor v1 "
-                     "addresses such as /exchange/NAME"});
+    notes.push_back(
+        {false, client.label,
+         "uses AMQP 1.0; check that it needs neither filter expressions, nor v1 "
+         "addresses such as /exchange/NAME, nor the properties that a moved message loses, such "
+         "as subject; see docs/how-to/migrate-from-rabbitmq.md"});
   }
   return notes;
 }

@@ -44,8 +44,9 @@ class RabbitMqCluster final : public Broker {
   /// Never changes an existing object, which other applications may depend on.
   Result<Imported> import(const Definitions& wanted, bool dry_run) override;
   Status unbind(const v1::BindingDefinition& binding) override;
-  Status delete_queue(const Definitions::Key& queue) override;
+  Status delete_queue(const Definitions::Key& queue, Deletion deletion) override;
 
+  Status delete_exchange(const Definitions::Key& exchange);
   Result<Overview> overview() const;
   /// Returns the clients of the selected virtual hosts, except for migrations.
   Result<std::set<Client>> clients(const Selection& selection) const;

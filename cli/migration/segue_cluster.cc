@@ -28,6 +28,7 @@ Status read_vhost(RequestSender& session, const std::string& vhost, BrokerView& 
     return Status();
   }));
   return each_queue(session, {}, [&](const v1::QueueDescription& queue) {
+    const bool is_temporary = queue.exclusive() || queue.auto_delete();
     view.queues[{vhost, queue.name()}] = {
         .is_available = queue.available(),
         .exclusive = queue.exclusive(),
@@ -36,7 +37,8 @@ Status read_vhost(RequestSender& session, const std::string& vhost, BrokerView& 
         .bytes = queue.bytes(),
         .ready = queue.ready(),
         .ready_bytes = queue.ready_bytes(),
-        .recent_gets = queue.recent_gets()};
+        .recent_gets = queue.recent_gets(),
+        .temporary_arguments = is_temporary ? queue.arguments() : FieldMap()};
     return Status();
   });
 }
@@ -76,6 +78,7 @@ Result<BrokerView> SegueCluster::read(const Selection& selection) {
   auto bindings = std::move(view.topology.bindings);
   view.topology = all;
   view.topology.bindings = std::move(bindings);
+  view.set_private_exchanges_aside();
   remove_queues(all, [&](const auto& key, const auto&) { return !selection.has_queue(key); });
   std::erase_if(all.permissions, [&](const auto& permission) {
     return !selection.has_vhost(permission.first.first);
@@ -129,15 +132,18 @@ Status SegueCluster::unbind(const v1::BindingDefinition& binding) {
   return request(binding.vhost(), std::move(change));
 }
 
-Status SegueCluster::delete_queue(const Definitions::Key& queue) {
+Status SegueCluster::delete_queue(const Definitions::Key& queue, Deletion deletion) {
   v1::Request change;
-  change.mutable_queue_delete()->set_name(queue.second);
+  v1::QueueDelete& deleted = *change.mutable_queue_delete();
+  deleted.set_name(queue.second);
+  deleted.set_if_empty(deletion == Deletion::kIfEmptyAndUnused);
+  deleted.set_if_unused(deletion == Deletion::kIfEmptyAndUnused);
   return request(queue.first, std::move(change));
 }
 
 // Each copied message keeps its offset in a header, which only browsing shows.
-Result<SegueCluster::LastCopy> SegueCluster::last_copy(const Definitions::Key& stream,
-                                                       const std::string& origin) {
+Result<LastCopy> SegueCluster::last_copy(const Definitions::Key& stream,
+                                         const std::string& origin) {
   constexpr std::uint64_t kStep = 1000;
   SEGUE_ASSIGN_OR_RETURN(connection, session(stream.first));
   client::Admin& admin = connection->admin();

@@ -18,13 +18,8 @@ class SegueCluster final : public Broker {
   Result<BrokerView> read(const Selection& selection) override;
   Result<Imported> import(const Definitions& wanted, bool dry_run) override;
   Status unbind(const v1::BindingDefinition& binding) override;
-  Status delete_queue(const Definitions::Key& queue) override;
+  Status delete_queue(const Definitions::Key& queue, Deletion deletion) override;
 
-  /// The newest message that was copied from a stream in RabbitMQ.
-  struct LastCopy {
-    std::int64_t offset = 0;                 // in RabbitMQ's stream
-    std::optional<std::uint64_t> hash = {};  // of the body; unset if nothing was copied
-  };
   /// Ignores copies with another AmqpTarget::origin.
   Result<LastCopy> last_copy(const Definitions::Key& stream, const std::string& origin);
 

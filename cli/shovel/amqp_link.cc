@@ -9,6 +9,7 @@
 #include <openssl/ssl.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <array>
 #include <span>
 #include <vector>
@@ -218,6 +219,13 @@ std::optional<std::int64_t> AmqpMessage::number(std::string_view header) const {
   return std::nullopt;
 }
 
+bool AmqpMessage::has_header(std::string_view header) const {
+  const DecodedProperties decoded(properties);
+  return std::ranges::any_of(decoded.headers(), [&](const amqp_table_entry_t& entry) {
+    return view_of(entry.key) == header;
+  });
+}
+
 std::string AmqpMessage::origin() const {
   const DecodedProperties decoded(properties);
   for (const amqp_table_entry_t& entry : decoded.headers()) {
@@ -281,6 +289,8 @@ std::optional<AmqpLink::Event> AmqpLink::on_method(Channel channel, std::uint32_
       const auto& counts = *static_cast<const amqp_queue_declare_ok_t*>(fields);
       return Event{kCounted, channel, counts.message_count, false, {}, {}, counts.consumer_count};
     }
+    case AMQP_QUEUE_BIND_OK_METHOD:
+      return Event{kBound, channel};
     case AMQP_BASIC_GET_EMPTY_METHOD:
       return Event{kEmpty, channel};
     case AMQP_BASIC_CANCEL_METHOD:
@@ -325,6 +335,15 @@ std::optional<AmqpLink::Event> AmqpLink::on_method(Channel channel, std::uint32_
 
 // ---- sending
 
+std::string_view AmqpTarget::exchange_for(const AmqpMessage& message) const {
+  if (keeps == Keeps::kRoute) return kEnqueueExchange;
+  return exchange ? *exchange : message.exchange;
+}
+
+std::string_view AmqpTarget::key_for(const AmqpMessage& message) const {
+  return routing_key ? *routing_key : message.routing_key;
+}
+
 void AmqpLink::send(Channel channel, std::uint32_t method, void* fields) {
   if (status_) check(amqp_send_method(connection_, channel, method, fields));
 }
@@ -353,6 +372,22 @@ void AmqpLink::probe(Channel channel, const std::string& queue) {
   fields.durable = 1;
   fields.arguments = {1, &expires};
   send(channel, AMQP_QUEUE_DECLARE_METHOD, &fields);
+}
+
+void AmqpLink::bind_fanout(Channel channel, const std::string& exchange, const std::string& queue) {
+  amqp_exchange_declare_t declare{};
+  declare.exchange = amqp_bytes_of(exchange);
+  declare.type = amqp_bytes_of("fanout");
+  declare.durable = 1;
+  send(channel, AMQP_EXCHANGE_DECLARE_METHOD, &declare);
+  // Removing a binding that does not exist changes nothing, but needs the permission to publish.
+  amqp_exchange_unbind_t unbind{};
+  unbind.source = unbind.destination = declare.exchange;
+  send(channel, AMQP_EXCHANGE_UNBIND_METHOD, &unbind);
+  amqp_queue_bind_t bind{};
+  bind.queue = amqp_bytes_of(queue);
+  bind.exchange = declare.exchange;
+  send(channel, AMQP_QUEUE_BIND_METHOD, &bind);
 }
 
 void AmqpLink::consume(Channel channel, const std::string& queue, const std::string& tag,
@@ -392,9 +427,8 @@ void AmqpLink::requeue_all(Channel channel) {
 
 bool AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTarget& target) {
   if (!status_) return true;
-  const std::string_view exchange = target.keeps_route ? kEnqueueExchange
-                                    : target.exchange  ? *target.exchange
-                                                       : message.exchange;
+  const std::string_view exchange = target.exchange_for(message);
+  const bool keeps_route = target.keeps == AmqpTarget::Keeps::kRoute;
   const DecodedProperties decoded(message.properties);
   if (decoded.get() == nullptr) return false;
   amqp_basic_properties_t& properties = *decoded.get();
@@ -404,9 +438,8 @@ bool AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTa
     const std::string_view name = view_of(header.key);
     return (name == kDeliveryCountHeader && message.redelivered) ||
            (name == kOriginHeader && !target.origin.empty()) ||
-           (name == kStreamOffset && !target.origin.empty() && !target.keeps_route) ||
-           (name == "CC" && exchange.empty()) ||
-           (name == kOriginalRouteHeader && target.keeps_route);
+           (name == kStreamOffset && !target.origin.empty() && !keeps_route) ||
+           (name == "CC" && exchange.empty()) || (name == kOriginalRouteHeader && keeps_route);
   });
   if (count > 0 && headers.empty()) properties._flags &= ~AMQP_BASIC_HEADERS_FLAG;
   if (!target.origin.empty()) {
@@ -415,7 +448,7 @@ bool AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTa
   }
   std::array route = {amqp_text(message.exchange), amqp_text(message.routing_key),
                       amqp_boolean((properties._flags & AMQP_BASIC_HEADERS_FLAG) != 0)};
-  if (target.keeps_route) {
+  if (keeps_route) {
     headers.push_back({amqp_bytes_of(kOriginalRouteHeader),
                        {AMQP_FIELD_KIND_ARRAY, {.array = {route.size(), route.data()}}}});
     properties._flags |= AMQP_BASIC_HEADERS_FLAG;
@@ -428,10 +461,9 @@ bool AmqpLink::publish(Channel channel, const AmqpMessage& message, const AmqpTa
     if (amqp_encode_properties(AMQP_BASIC_CLASS, &properties, amqp_bytes_of(trial)) < 0)
       return false;
   }
-  check(amqp_basic_publish(
-      connection_, channel, amqp_bytes_of(exchange),
-      amqp_bytes_of(target.routing_key ? *target.routing_key : message.routing_key),
-      target.mandatory ? 1 : 0, /*immediate=*/0, &properties, amqp_bytes_of(message.body)));
+  check(amqp_basic_publish(connection_, channel, amqp_bytes_of(exchange),
+                           amqp_bytes_of(target.key_for(message)), target.mandatory ? 1 : 0,
+                           /*immediate=*/0, &properties, amqp_bytes_of(message.body)));
   return true;
 }
 

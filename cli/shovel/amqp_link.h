@@ -33,22 +33,36 @@ struct AmqpMessage {
   std::size_t bytes() const { return sizeof(*this) + properties.size() + body.size(); }
   /// Returns an integer header, such as x-stream-offset.
   std::optional<std::int64_t> number(std::string_view header) const;
+  bool has_header(std::string_view header) const;
   /// Returns the AmqpTarget::origin with which the message was published, or "".
   std::string origin() const;
 };
 
 /// Where AmqpLink::publish() sends a message.
 struct AmqpTarget {
+  /// The part of a message's route that the consumers at the destination see.
+  enum class Keeps {
+    kNothing,
+    /// `exchange` is the default exchange, and `routing_key` names a queue. A shovel publishes
+    /// through one of its PrivateExchanges instead, if it can.
+    kRoutingKey,
+    /// The exchange and the routing key. `routing_key` names a queue in Segue, and `exchange` is
+    /// ignored.
+    kRoute,
+  };
+
   /// Unset values are taken from the message.
   std::optional<std::string> exchange;
   std::optional<std::string> routing_key;
-  /// If true, `routing_key` names a queue in Segue, whose consumers see the message's original
-  /// exchange and routing key. `exchange` is ignored.
-  bool keeps_route = false;
+  Keeps keeps = Keeps::kNothing;
   /// If not empty, a header marks the message as a copy from the broker of this name.
   std::string origin = {};
   /// If false, the destination drops a message for which it has no queue, instead of returning it.
   bool mandatory = true;
+
+  /// Return the exchange and the routing key with which AmqpLink::publish() sends `message`.
+  std::string_view exchange_for(const AmqpMessage& message) const;
+  std::string_view key_for(const AmqpMessage& message) const;
 };
 
 /// One AMQP 0-9-1 connection, through rabbitmq-c. Methods are sent without waiting for their
@@ -65,6 +79,7 @@ class AmqpLink {
       kOpened,
       kConfirming,  // the reply to select_confirms()
       kCounted,     // `number` is the number of ready messages
+      kBound,       // the last reply to bind_fanout()
       kDelivered,   // `number` is the delivery tag; also the reply to get()
       kEmpty,       // the other reply to get()
       kCancelled,   // by cancel() or by the broker
@@ -108,6 +123,9 @@ class AmqpLink {
   /// Declares `queue` as durable, not auto-delete and expiring at once. An existing queue differs
   /// from that, so the broker closes the channel and names the first difference.
   void probe(Channel channel, const std::string& queue);
+  /// Declares a durable fanout exchange, and binds `queue` to it. The broker closes the channel
+  /// unless the user may also publish to the exchange.
+  void bind_fanout(Channel channel, const std::string& exchange, const std::string& queue);
   /// Starts a consumer. `offset` is the start in a stream. With `stores_position`, Segue continues
   /// where the previous consumer with this tag has stopped.
   void consume(Channel channel, const std::string& queue, const std::string& tag,

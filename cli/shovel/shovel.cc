@@ -16,7 +16,7 @@ namespace {
 
 constexpr Duration kShovelTick = std::chrono::seconds(1);
 constexpr int kPollMilliseconds = 25;
-constexpr AmqpLink::Channel kFirstQueueChannel = ShovelOutput::kChannel + 1;
+constexpr AmqpLink::Channel kFirstQueueChannel = PrivateExchanges::kChannel + 1;
 // Counting thousands of empty queues every second would keep the source busy.
 constexpr Duration kIdleIntervalPerQueue = std::chrono::milliseconds(10);
 // The source is not read while the messages in memory exceed this size.
@@ -35,12 +35,14 @@ constexpr Duration kStopTimeout = std::chrono::seconds(10);
 
 Shovel::Shovel(Options options)
     : options_(std::move(options)),
-      output_([this](ShovelOutput::Message message, ShovelOutput::Outcome outcome,
-                     const std::string& reason) {
-        progress_at_ = clock_.now();
-        SourceQueue& queue = *queue_of(message.channel);
-        queue.on_outcome(std::move(message), outcome, reason);
-      }),
+      output_(
+          [this](ShovelOutput::Message message, ShovelOutput::Outcome outcome,
+                 const std::string& reason) {
+            progress_at_ = clock_.now();
+            SourceQueue& queue = *queue_of(message.channel);
+            queue.on_outcome(std::move(message), outcome, reason);
+          },
+          options_.log),
       progress_at_(clock_.now()) {
   set_routes(options_.routes);
   apply_routes();
@@ -147,7 +149,7 @@ void Shovel::poll() {
       if (queue != nullptr) {
         queue->destination().on_event(*event);
       } else {
-        output_.on_event(*event);
+        output_.on_event(*event, now);
       }
     }
     // An interrupt does not wait for the rate limit, which could take minutes.

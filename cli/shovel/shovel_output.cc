@@ -3,14 +3,13 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/names/rabbitmq_names.h"
-
 namespace segue::cli {
 
 namespace {
 
 // Confirms are read after sending this much, so that the source's window stays open.
 constexpr std::size_t kBytesPerPoll = 256 << 10;
+constexpr const char* kNoQueueReason = "the destination has no queue for it";
 
 }  // namespace
 
@@ -23,6 +22,7 @@ TimePoint PublishRate::reserve(TimePoint now) {
 
 void ShovelOutput::set_link(AmqpLink* link) {
   link_ = link;
+  exchanges_.set_link(link);
   // A message that makes the destination close the connection must not be sent forever.
   if (in_flight_.size() == 1 && in_flight_.begin()->second.alone)
     refuse_first("the connection to the destination ends when the message is sent");
@@ -44,14 +44,39 @@ void ShovelOutput::forget(AmqpLink::Channel channel) {
   for (auto& [number, message] : in_flight_) message.forgotten |= message.channel == channel;
 }
 
+PrivateExchanges::State ShovelOutput::choose_exchange(Message& message, TimePoint now) {
+  using enum PrivateExchanges::State;
+  message.private_target.reset();
+  const AmqpTarget& target = *message.target;
+  if (target.keeps != AmqpTarget::Keeps::kRoutingKey) return kBound;
+  const std::string& queue = *target.routing_key;
+  const AmqpMessage& content = message.content;
+  if (content.exchange.empty() && content.routing_key == queue && !content.has_header("CC"))
+    return kBound;  // the default exchange keeps this route
+  std::string name = private_exchange_name(queue, content.exchange);
+  const PrivateExchanges::State state = exchanges_.prepare(name, queue, now);
+  // The publish is always mandatory, because only a return shows that the binding is gone.
+  if (state == kBound)
+    message.private_target = {
+        .exchange = std::move(name), .routing_key = {}, .origin = target.origin};
+  return state;
+}
+
 bool ShovelOutput::send(PublishRate* rate, TimePoint now) {
   for (std::size_t sent = 0; sent < kBytesPerPoll && can_send(); waiting_.pop_front()) {
+    Message& message = waiting_.front();
+    const PrivateExchanges::State exchange = choose_exchange(message, now);
+    if (exchange == PrivateExchanges::State::kDeclaring) return false;
+    if (exchange == PrivateExchanges::State::kNoQueue) {
+      const Outcome outcome = message.target->mandatory ? Outcome::kRefused : Outcome::kConfirmed;
+      finish(std::move(message), outcome, kNoQueueReason);
+      continue;
+    }
     if (rate != nullptr && !turn_) turn_ = rate->reserve(now);
     if (rate != nullptr && now < *turn_) return false;
     turn_.reset();
-    Message& message = waiting_.front();
     sent += message.content.bytes();
-    if (link_->publish(kChannel, message.content, *message.target)) {
+    if (link_->publish(kChannel, message.content, message.sent_to())) {
       in_flight_[++published_] = std::move(message);
     } else {
       finish(std::move(message), Outcome::kRefused, "its headers do not fit in an AMQP frame");
@@ -61,27 +86,28 @@ bool ShovelOutput::send(PublishRate* rate, TimePoint now) {
 }
 
 bool ShovelOutput::can_send() const {
-  if (!confirming_ || !link_->status() || waiting_.empty()) return false;
+  if (!confirming_ || !link_->status() || waiting_.empty() || exchanges_.is_declaring())
+    return false;
   return in_flight_.empty() || (!waiting_.front().alone && !in_flight_.begin()->second.alone);
 }
 
-void ShovelOutput::on_event(const AmqpLink::Event& event) {
+void ShovelOutput::on_event(const AmqpLink::Event& event, TimePoint now) {
   using enum AmqpLink::Event::Type;
-  if (event.type == kOpened) {
+  if (event.channel == PrivateExchanges::kChannel) {
+    exchanges_.on_event(event, now);
+  } else if (event.type == kOpened) {
     link_->select_confirms(kChannel);
   } else if (event.type == kConfirming) {
     confirming_ = true;
   } else if (event.type == kReturned) {
     // A return precedes the confirm of its message.
+    const AmqpMessage& returned = event.message;
+    exchanges_.forget(returned.exchange);
     for (auto& [number, message] : in_flight_) {
-      // Older routers return an enqueued message with its original routing key.
-      const bool is_original =
-          message.target->keeps_route && event.message.exchange != kEnqueueExchange;
-      const std::string& sent_key = is_original || !message.target->routing_key
-                                        ? message.content.routing_key
-                                        : *message.target->routing_key;
-      message.returned |=
-          event.message.routing_key == sent_key && event.message.body == message.content.body;
+      const AmqpTarget& target = message.sent_to();
+      message.returned |= returned.exchange == target.exchange_for(message.content) &&
+                          returned.routing_key == target.key_for(message.content) &&
+                          returned.body == message.content.body;
     }
   } else if (event.type == kConfirmed || event.type == kRejected) {
     auto next = event.multiple ? in_flight_.begin() : in_flight_.lower_bound(event.number);
@@ -89,6 +115,10 @@ void ShovelOutput::on_event(const AmqpLink::Event& event) {
       on_answer(std::move(in_flight_.extract(next++).mapped()), event.type == kConfirmed);
     }
   } else if (event.type == kClosed) {
+    // A publish to an exchange that has been deleted closes the channel.
+    for (const auto& [number, message] : in_flight_) {
+      if (message.private_target) exchanges_.forget(*message.private_target->exchange);
+    }
     if (in_flight_.size() == 1) refuse_first("the destination refused: " + event.reason);
     resend_in_flight(/*alone=*/true);
     link_->open_channel(kChannel);
@@ -103,7 +133,7 @@ void ShovelOutput::on_answer(Message message, bool confirmed) {
   } else if (!returned) {
     finish(std::move(message), Outcome::kConfirmed, "");
   } else if (message.alone || message.forgotten) {
-    finish(std::move(message), Outcome::kRefused, "the destination has no queue for it");
+    finish(std::move(message), Outcome::kRefused, kNoQueueReason);
   } else {
     message.alone = true;
     waiting_.push_back(std::move(message));

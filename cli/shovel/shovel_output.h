@@ -10,6 +10,7 @@
 #include <string>
 
 #include "cli/shovel/amqp_link.h"
+#include "cli/shovel/private_exchanges.h"
 #include "common/base/clock.h"
 
 namespace segue::cli {
@@ -47,6 +48,10 @@ class ShovelOutput {
     bool forgotten = false;  // see forget()
     bool resent = false;     // was in flight when a connection was lost
     bool retried = false;    // was refused before
+    /// Replaces `target` if the message was last sent through one of the PrivateExchanges.
+    std::optional<AmqpTarget> private_target = {};
+
+    const AmqpTarget& sent_to() const { return private_target ? *private_target : *target; }
   };
   enum class Outcome {
     kConfirmed,
@@ -60,7 +65,9 @@ class ShovelOutput {
   /// The channel of the destination's connection on which messages are published.
   static constexpr AmqpLink::Channel kChannel = 1;
 
-  explicit ShovelOutput(OnOutcome on_outcome) : on_outcome_(std::move(on_outcome)) {}
+  /// `log` receives a line for each queue whose messages cannot keep their routing keys.
+  ShovelOutput(OnOutcome on_outcome, std::function<void(const std::string&)> log)
+      : on_outcome_(std::move(on_outcome)), exchanges_(std::move(log)) {}
 
   /// Starts to publish on `link`, which must stay valid until the next call. Null means that the
   /// connection is lost.
@@ -68,7 +75,7 @@ class ShovelOutput {
   void add(Message message);
   /// Drops the messages of a source channel that has closed. They get no outcome.
   void forget(AmqpLink::Channel channel);
-  void on_event(const AmqpLink::Event& event);
+  void on_event(const AmqpLink::Event& event, TimePoint now);
   /// Sends some messages, as far as `rate` allows, which may be null. Returns true if it can send
   /// more at once.
   bool send(PublishRate* rate, TimePoint now);
@@ -78,6 +85,9 @@ class ShovelOutput {
   std::size_t bytes() const { return bytes_; }
 
  private:
+  /// Sets the message's `private_target` if it needs one and can have it. Returns the state of that
+  /// exchange, or kBound if the message needs none.
+  PrivateExchanges::State choose_exchange(Message& message, TimePoint now);
   void on_answer(Message message, bool confirmed);
   void refuse_first(const std::string& reason);
   void resend_in_flight(bool alone);
@@ -85,6 +95,7 @@ class ShovelOutput {
   bool can_send() const;
 
   const OnOutcome on_outcome_;
+  PrivateExchanges exchanges_;
   AmqpLink* link_ = nullptr;
   bool confirming_ = false;  // the channel is open and in confirm mode
   std::deque<Message> waiting_;

@@ -269,6 +269,8 @@ void SourceQueue::take(AmqpLink::Event& delivery, TimePoint now) {
     return link_->ack(channel_, delivery.number, /*multiple=*/false);
   if (delivery.message.lacks_body)
     progress_.problem = "a message is larger than " + human_bytes(AmqpLink::kMaxBodyBytes);
+  // A private exchange of an earlier move does not exist at the destination.
+  delivery.message.exchange = original_exchange(delivery.message.exchange);
   unacked_.emplace_hint(unacked_.end(), delivery.number, offset);
   forward({channel_, delivery.number, &route_.target, std::move(delivery.message)});
 }

@@ -259,9 +259,9 @@ def test_no_option_is_ignored(source, target):
     check = "migrate", "--from", api_url(source), "--check"
     for arguments in (migrate(source, "--json"), (*check, "--rate", 5), (*check, "--yes"),
                       migrate(source, "--to", "amqp://127.0.0.1/staging"), migrate(source, "--to", api_url(source)),
-                      ("migrate", "--to", api_url(source), "--update")):
+                      ("migrate", "--to", api_url(source), "--update"), migrate(source, "--moved", "q")):
         target.segue(*arguments, code=64)
-    for selection in ("--vhost", "missing"), ("--queue", "q", "--queue", "missing*"):
+    for selection in ("--vhost", "missing"), ("--queue", "q", "--queue", "missing*"), ("--follow", "--moved", "x"):
         target.segue(*migrate(source, *selection), code=1)
     assert length(source, "q") == 1
 
@@ -297,7 +297,7 @@ def test_the_check_names_backlogs_and_differences(source, target):
     differences = {note["object"]: note["text"] for note in report["differences"]}
     for name, word in ("retry", "time to live"), ("strict", "delivery limit"), ("log", "offset"), ("cache", "mirror"):
         assert word in differences[f"queue '{name}'"]
-    assert "request and reply" in differences and "stomp_listen" in differences["listener 'stomp'"]
+    assert report["risks"] == [] and "stomp_listen" in differences["listener 'stomp'"]
     assert len(target.get("queues")) == 1
 
 
@@ -451,13 +451,29 @@ def test_a_selected_queue_keeps_its_dead_letter_queue(source, target):
     assert (bodies_in(source, "dead"), bodies_in(target, "dead")) == ([b"dead"], [b"jobs"])
 
 
-def test_a_missing_queue_causes_no_duplicates_in_the_others(source, target):
+@pytest.mark.parametrize("permission, key",
+                         [({}, "key"), ({"configure": "^q$"}, "q"), ({"write": "^(q|amq.default)$"}, "q")])
+def test_a_shovel_keeps_the_routing_key_or_says_why_not(source, target, permission, key):
+    target.api("PUT", "users/app", {"password": "app", "tags": ""})
+    target.api("PUT", "permissions/%2F/app", dict.fromkeys(("configure", "write", "read"), "^q") | {
+        "write": "^(q|amq.default)"} | permission)
+    source.api("POST", "bindings/%2F/e/amq.fanout/q/q", {})
+    fill(source, "key", numbered(3), exchange="amq.fanout")
+    url = amqp_url(target).replace("admin:p%40ss", "app:app")
+    process = target.spawn("shovel", "--from", amqp_url(source), "-q", "q", "--to", url, "--once",
+                           stderr=subprocess.PIPE)
+    assert process.communicate(timeout=TIMEOUT)[1].count("lose their routing keys") == (key == "q")
+    assert [(one.method.routing_key, one.body) for one in drain(target, "q")] == [(key, body) for body in numbered(3)]
+
+
+@pytest.mark.parametrize("options", [(), ("--keep-route",)])
+def test_a_missing_queue_causes_no_duplicates_in_the_others(source, target, options):
     channel = open_channel(source)
     channel.declare("gone")
     for queue in "q", "gone":
         channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
     fill(source, "key", numbered(100), exchange="amq.fanout")
-    target.segue(*shovel(source, target, "--queue", "gone", "--keep-route", "--once"), code=1)
+    target.segue(*shovel(source, target, "--queue", "gone", "--once", *options), code=1)
     assert bodies_in(target, "q") == numbered(100)
     channel = open_channel(target)
     channel.publish("gone", b"", "amq.segue.enqueue", properties(headers={"x-segue-route": ["x", "key", False]}),

@@ -11,8 +11,8 @@ from pika import spec
 from cluster import TIMEOUT, eventually
 from ports import reserve_port
 from queue_helpers import bodies, pending, take
-from two_brokers import (LOGIN, api_url, bodies_in, fill, length, make_broker, migrate, numbered,  # noqa: F401
-                         open_channel, source, target)
+from two_brokers import (LOGIN, api_url, bodies_in, drain, fill, length, make_broker, migrate,  # noqa: F401
+                         numbered, open_channel, source, target)
 
 
 def consume(cluster, queue, prefetch=0, **options):
@@ -227,7 +227,8 @@ def test_a_moved_subscriber_keeps_receiving(source, target, kind, back):
     eventually(lambda: mirrored_keys() == ["a.*"])
     announce("b.1", "a.1")
     event = subscriber.receive()
-    assert event.body == b"a.1" and (back or (event.method.exchange, event.method.routing_key) == ("amq.topic", "a.1"))
+    assert event.body == b"a.1" and (back or event.method.exchange == "amq.topic")
+    assert event.method.routing_key == (name if back and kind == "exclusive" else "a.1")
 
     run.send_signal(signal.SIGINT)
     run.wait(TIMEOUT)
@@ -309,7 +310,7 @@ def test_going_back_adapts_the_definitions_and_changes_no_existing_object(source
     fill(target, "jobs", numbered(5))
     report = target.segue("migrate", "--to", api_url(source), "--yes")
     assert "user 'new': has no password in RabbitMQ" in report and "user 'kept'" not in report
-    assert "'retry-delay'" in report and "'x-partitions'" in report and "cannot keep a message's exchange" in report
+    assert "'retry-delay'" in report and "'x-partitions'" in report
     # The policy would have changed the queue that the source already had.
     assert [(one["vhost"], one["definition"]) for one in source.get("policies")] == [("v", {"max-length": 50})]
     assert source.get("whoami", login=("kept", "old"))
@@ -374,3 +375,84 @@ def test_the_last_step_empties_a_mirror(source, target):
     fill(source, "", numbered(5), exchange="amq.fanout")
     target.segue(*migrate(source))
     assert subscriber.ready("events") == 5
+
+
+def names(cluster, kind):
+    return {one["name"] for one in cluster.get(kind) if one["name"] and not one["name"].startswith("amq.")}
+
+
+def test_going_back_keeps_the_routing_key_and_going_forward_restores_the_exchange(source, target):
+    target.api("POST", "bindings/%2F/e/amq.topic/q/q", {"routing_key": "#"})
+    fill(target, "order.new", [b"1", b"2"], exchange="amq.topic")
+    fill(target, "q", [b"3"])
+    back = "migrate", "--to", api_url(source), "--yes"
+    for _ in range(2):
+        target.segue(*back)
+        assert names(source, "exchanges") == {"q.segue-moved.amq.topic"}
+
+    # A worker that has acknowledged a job may still publish its retry to the job's exchange.
+    worker = open_channel(source)
+    job = worker.get("q")
+    assert (job.method.exchange, job.method.routing_key) == ("q.segue-moved.amq.topic", "order.new")
+    fill(source, job.method.routing_key, [b"retry"], exchange=job.method.exchange)
+    eventually(lambda: not source.get("queues/%2F/q")["recent_gets"])
+
+    target.segue(*migrate(source))
+    assert [(one.method.exchange, one.method.routing_key, one.body) for one in drain(target, "q")] == [
+        ("amq.topic", "order.new", b"2"), ("", "q", b"3"), ("amq.topic", "order.new", b"retry")]
+    assert not names(source, "exchanges") and not names(target, "exchanges")
+
+
+def test_the_key_is_kept_after_the_queue_or_its_exchange_is_deleted(source, target):
+    target.api("POST", "bindings/%2F/e/amq.fanout/q/q", {})
+    follow(source, target, back=True)
+    for deleted in "exchanges/%2F/q.segue-moved.amq.fanout", "queues/%2F/q", None:
+        open_channel(source).declare("q")
+        worker = consume(source, "q", no_ack=True)
+        fill(target, "key", [b""], exchange="amq.fanout")
+        assert worker.receive().method.routing_key == "key"
+        eventually(lambda: length(target, "q") == 0)
+        worker.connection.close()
+        if deleted:
+            source.api("DELETE", deleted)
+
+
+@pytest.mark.parametrize("durable", [False, True])
+def test_an_auto_delete_work_queue_gets_its_jobs_on_either_broker(source, target, durable):
+    def work(broker):
+        channel = open_channel(broker)
+        channel.declare("jobs", durable=durable, auto_delete=True, arguments={"x-max-priority": 3})
+        channel.consume("jobs")
+        return channel
+
+    def is_idle(broker):
+        return any(queue["name"] == "jobs" and not queue["consumers"] for queue in broker.get("queues"))
+
+    probes = {source: Probe(source, target), target: Probe(target, source, "probe-back")}
+    worker = work(source)
+    report = target.segue("migrate", "--from", api_url(source), "--check", code=int(durable))
+    assert re.search(rf"{'at risk' if durable else 'differs'} +queue 'jobs': .* lost", report)
+    follow(source, target)
+    follow(source, target, back=True)
+    for old, new in (source, target), (target, source):
+        previous, worker = worker, work(new)
+        probes[old]()
+        previous.connection.close()
+        eventually(lambda: is_idle(old))
+        fill(old, "jobs", numbered(50))
+        assert bodies(take(worker, 50)) == numbered(50)
+    worker.connection.close()
+    eventually(lambda: names(source, "queues") == names(target, "queues") == {"q", "probe", "probe-back"})
+
+
+def test_the_whole_backlog_of_a_moved_queue_follows_without_a_consumer(source, target):
+    fill(source, "q", numbered(1000))
+    probe = Probe(source, target)
+    old = consume(source, "q", prefetch=1)
+    follow(source, target, "--moved", "q")
+    probe()
+    assert length(target, "q") == 0
+
+    old.connection.close()
+    eventually(lambda: length(target, "q") == 1000)
+    assert bodies_in(target, "q") == numbered(1000)

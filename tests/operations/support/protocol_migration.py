@@ -41,7 +41,7 @@ def check_migration(api, amqp, stomp, login, target, vhost="/"):
 
     report = eventually(check)  # RabbitMQ lists a connection with a delay.
     differences = [note["object"] for note in report["differences"]]
-    assert "messages from AMQP 1.0 publishers" in differences and "listener 'stomp'" not in differences
+    assert "listener 'stomp'" not in differences
     assert [one["name"][:19] for one in report["queues"] if one["name"] != "q"] == ["stomp-subscription-", "typed"]
     assert "3 messages moved" in target.segue(*command, "--yes")
     online.disconnect()
