@@ -67,31 +67,31 @@ routers:
     # Address for AMQP 0-9-1 and 1.0, with TLS. Requires tls.certificate_file and tls.key_file. By
     # default there is none.
     # Unit: host:port. Default: see above.
-    # amqps_listen: 0.0.0.0:5671
+    # amqps_listen: "[::]:5671"
     # Address for MQTT clients, without TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # mqtt_listen: 127.0.0.1:1883
     # Address for MQTT clients, with TLS. By default there is none.
     # Unit: host:port. Default: see above.
-    # mqtts_listen: 0.0.0.0:8883
+    # mqtts_listen: "[::]:8883"
     # Address for MQTT over WebSocket at /ws, /mqtt or /, without TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # web_mqtt_listen: 127.0.0.1:15675
     # Address for MQTT over WebSocket at /ws, /mqtt or /, with TLS. By default there is none.
     # Unit: host:port. Default: see above.
-    # web_mqtts_listen: 0.0.0.0:15676
+    # web_mqtts_listen: "[::]:15676"
     # Address for STOMP clients, without TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # stomp_listen: 127.0.0.1:61613
     # Address for STOMP clients, with TLS. By default there is none.
     # Unit: host:port. Default: see above.
-    # stomps_listen: 0.0.0.0:61614
+    # stomps_listen: "[::]:61614"
     # Address for STOMP over WebSocket at /ws or /, without TLS. By default there is none.
     # Unit: host:port. Default: see above.
     # web_stomp_listen: 127.0.0.1:15674
     # Address for STOMP over WebSocket at /ws or /, with TLS. By default there is none.
     # Unit: host:port. Default: see above.
-    # web_stomps_listen: 0.0.0.0:15673
+    # web_stomps_listen: "[::]:15673"
     # Address of the management API and the web console, without TLS. Beyond loopback it requires
     # security.require_login. By default there is none.
     # Unit: host:port. Default: see above.
@@ -99,7 +99,7 @@ routers:
     # Address of the management API and the web console, with TLS. Requires tls.certificate_file
     # and tls.key_file. By default there is none.
     # Unit: host:port. Default: see above.
-    # https_listen: 0.0.0.0:15671
+    # https_listen: "[::]:15671"
     # Address of /metrics, /healthz and /readyz, which need no login. By default there is none.
     # Unit: host:port. Default: see above.
     # metrics_listen: 127.0.0.1:15692
@@ -380,6 +380,10 @@ http:
   # the hosts in the router's own addresses are accepted.
   # Unit: host name. Default: see above.
   # allowed_hosts: segue.example.com
+  # Path under which the console and the API are also served, for a reverse proxy that forwards it.
+  # By default there is none.
+  # Unit: text. Default: see above.
+  # path_prefix: /segue
 
 amqp:
   # Product name that AMQP clients see. Frameworks such as Celery choose their behaviour by it.

@@ -4,6 +4,9 @@
 set -eu
 cd /etc/segue/etcd
 
+# etcd would send its own traffic to a proxy in its environment, such as one that Podman or Docker passes on.
+export NO_PROXY='*' no_proxy='*'
+# For etcd, 0.0.0.0 includes IPv6 where it is available.
 export ETCD_DATA_DIR=/var/lib/etcd/data ETCD_AUTO_COMPACTION_RETENTION=1h ETCD_LISTEN_METRICS_URLS=http://0.0.0.0:2381
 # Members and clients must present a certificate that ca.crt has signed.
 export ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:2379 ETCD_CLIENT_CERT_AUTH=true

@@ -40,7 +40,8 @@ class RouterProcess : public Service {
                                                const std::string& router_id, ServiceLoop& loop,
                                                LocalNode local_node = {});
 
-  /// Binds the client endpoint and the TCP listeners. Returns INVALID_CONFIG on failure.
+  /// Binds the client endpoint and the TCP listeners. Returns RESOURCE_ERROR if an address is in
+  /// use, and INVALID_CONFIG for other failures.
   virtual Status start() = 0;
   /// Continues an iteration with the frames that the local node has sent since.
   virtual void serve_node_frames() = 0;

@@ -53,7 +53,11 @@ std::string ChildProcess::End::text() const {
 }
 
 Result<ChildProcess> ChildProcess::start(const Options& options) {
-  if (::access(options.program.c_str(), X_OK) != 0) return failed("cannot run " + options.program);
+  if (::access(options.program.c_str(), X_OK) != 0) {
+    const Status status = failed("cannot run " + options.program);
+    if (!options.program.starts_with("/usr/bin/segue-")) return status;
+    return Status(status.code(), status.message() + "; install the package segue");
+  }
   int log = -1;
   if (!options.log.empty()) {
     log = ::open(options.log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
@@ -69,6 +73,8 @@ Result<ChildProcess> ChildProcess::start(const Options& options) {
   for (char** inherited = environ; *inherited != nullptr; ++inherited)
     environment.push_back(*inherited);
   for (const std::string& added : options.environment) {
+    const std::string name = added.substr(0, added.find('=') + 1);
+    std::erase_if(environment, [&](std::string_view entry) { return entry.starts_with(name); });
     environment.push_back(const_cast<char*>(added.c_str()));
   }
   environment.push_back(nullptr);

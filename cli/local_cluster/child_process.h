@@ -21,7 +21,7 @@ class ChildProcess {
     std::string directory = {};  // the working directory; if empty, it is inherited
     /// Files to delete first, because the program cannot start while an earlier run's copies exist.
     std::vector<std::string> stale_files = {};
-    std::vector<std::string> environment = {};  // NAME=value, in addition to the inherited ones
+    std::vector<std::string> environment = {};  // NAME=value, overriding the inherited ones
   };
 
   static Result<ChildProcess> start(const Options& options);

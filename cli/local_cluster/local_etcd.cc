@@ -41,7 +41,8 @@ Result<LocalEtcd> LocalEtcd::prepare(const std::string& data_dir) {
       // intervals, or more threads, would cost CPU time while it is idle.
       "--listen-peer-urls=unix://" + peer_socket, "--heartbeat-interval=200",
       "--election-timeout=1000", "--backend-batch-interval=1s"};
-  etcd.command.environment = {"GOMAXPROCS=1"};
+  // etcd would send its own traffic to a proxy in its environment.
+  etcd.command.environment = {"GOMAXPROCS=1", "NO_PROXY=*", "no_proxy=*"};
   return etcd;
 }
 

@@ -175,6 +175,7 @@ struct TlsConfig {
 /// Settings of the management API and the web console.
 struct HttpConfig {
   std::vector<std::string> allowed_hosts;
+  std::string path_prefix;  // empty, or a path such as "/segue"
 };
 
 /// Settings of the AMQP listeners.

@@ -165,6 +165,19 @@ void check_certificate(const ConfigReader& reader, const ClusterConfig& config,
   }
 }
 
+void check_path_prefix(const ConfigReader& reader, std::string_view prefix,
+                       ConfigProblems& problems) {
+  if (prefix.empty() ||
+      (prefix.starts_with('/') && !prefix.ends_with('/') && is_alphanumeric(prefix, "/.-_~") &&
+       !prefix.starts_with("//") && prefix != "/api")) {
+    return;
+  }
+  constexpr std::string_view kKey = "http.path_prefix";
+  problems.add(reader.position(kKey), kKey,
+               "expected a path such as /segue, other than /api and without a final slash, found " +
+                   in_quotes(prefix));
+}
+
 void check_oauth(const ConfigReader& reader, const OauthConfig& oauth, ConfigProblems& problems) {
   const auto report = [&](std::string_view key, const std::string& text) {
     problems.add(reader.position(key), key, text);
@@ -248,6 +261,7 @@ void check_combinations(const ConfigReader& reader, const ClusterConfig& config,
   check_nodes(reader, config, problems);
   check_client_keys(reader, problems);
   check_certificate(reader, config, problems);
+  check_path_prefix(reader, config.http.path_prefix, problems);
   check_oauth(reader, config.oauth, problems);
 }
 

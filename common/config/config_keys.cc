@@ -325,6 +325,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "domain, '<local>' all names without a dot, and '*' any name. By default only IP addresses, "
      "localhost and the hosts in the router's own addresses are accepted.",
      SEGUE_FIELD(http.allowed_hosts)},
+    {"http.path_prefix", kText, false, "", kNone, kNone, "",
+     "Path under which the console and the API are also served, for a reverse proxy that forwards "
+     "it. By default there is none.",
+     SEGUE_FIELD(http.path_prefix)},
 
     {"amqp.product", kText, false, "RabbitMQ", kNone, kNone, "",
      "Product name that AMQP clients see. Frameworks such as Celery choose their behaviour by it.",

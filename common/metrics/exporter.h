@@ -41,7 +41,7 @@ class Exporter {
   Exporter& operator=(const Exporter&) = delete;
 
   /// Listens on `address`, which is host:port, and logs the bound address. Does nothing if
-  /// `address` is empty. Returns INVALID_CONFIG if it cannot be bound. Call at most once.
+  /// `address` is empty. Fails like tcp::Server::listen(). Call at most once.
   Status listen(tcp::Server& server, const std::string& address, Logger& log);
 
   /// Sets why the process is not ready yet. It counts as healthy until the first on_tick(), however

@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/ip/v6_only.hpp>
 #include <sstream>
 
 #include "common/tcp_server/server_loop.h"
@@ -18,7 +19,8 @@ namespace {
 constexpr std::chrono::milliseconds kAcceptBackoff{100};
 constexpr std::chrono::milliseconds kCatchUpPause{1};
 
-/// Opens a listening socket on host:port. Throws boost::system::system_error.
+/// Opens a listening socket on host:port. [::] accepts IPv4 and IPv6, or only IPv4 if the kernel
+/// lacks IPv6. Throws boost::system::system_error.
 asio::ip::tcp::acceptor bind_address(asio::io_context& io, const std::string& address) {
   const std::size_t colon = address.rfind(':');
   std::string host = address.substr(0, colon);
@@ -27,7 +29,19 @@ asio::ip::tcp::acceptor bind_address(asio::io_context& io, const std::string& ad
   if (host == "localhost") host = "127.0.0.1";
   const auto endpoints = asio::ip::tcp::resolver(io).resolve(
       host, address.substr(colon + 1), asio::ip::tcp::resolver::numeric_service);
-  return {io, endpoints.begin()->endpoint()};
+  asio::ip::tcp::endpoint endpoint = endpoints.begin()->endpoint();
+  if (endpoint.address() != asio::ip::address_v6::any()) return {io, endpoint};
+  asio::ip::tcp::acceptor socket(io);
+  error_code error;
+  socket.open(endpoint.protocol(), error);
+  if (error == asio::error::address_family_not_supported)
+    return {io, {asio::ip::tcp::v4(), endpoint.port()}};
+  if (error) throw boost::system::system_error(error);
+  socket.set_option(asio::ip::v6_only(false));  // the default depends on net.ipv6.bindv6only
+  socket.set_option(asio::socket_base::reuse_address(true));
+  socket.bind(endpoint);
+  socket.listen();
+  return socket;
 }
 
 }  // namespace
@@ -102,7 +116,8 @@ Result<std::string> ServerLoop::accept_on(const std::string& address,
     });
     return bound;
   } catch (const boost::system::system_error& error) {
-    return Status(Code::kInvalidConfig,
+    const bool is_in_use = error.code() == asio::error::address_in_use;
+    return Status(is_in_use ? Code::kResourceError : Code::kInvalidConfig,
                   fmt::format("cannot listen on {}: {}", address, error.code().message()));
   }
 }

@@ -24,8 +24,9 @@ class Server {
   ~Server();
 
   /// Listens on `address`, which is host:port, and hands each connection to `sockets`. Returns the
-  /// bound address, in which a port of 0 is replaced by the chosen port. Returns INVALID_CONFIG if
-  /// the address cannot be bound. Transport::kTls requires an earlier set_certificate().
+  /// bound address, in which a port of 0 is replaced by the chosen port. Returns RESOURCE_ERROR if
+  /// the address is in use, and INVALID_CONFIG if it cannot be bound for another reason.
+  /// Transport::kTls requires an earlier set_certificate().
   ///
   /// `protocol` and `sockets` must outlive the server. The handler of `sockets` must limit the
   /// number of connections, and their time before a login. With `websocket`, each connection

@@ -41,8 +41,7 @@ class Listener final : private ConnectionGuard::Host {
   ~Listener() override;
 
   /// Listens on `endpoint`, with encryption if `keys` has a secret key. May be called for several
-  /// endpoints, of which at most one is encrypted. Returns INVALID_CONFIG with the system's reason
-  /// on failure.
+  /// endpoints, of which at most one is encrypted. Fails like ZmqSocket::bind().
   Status bind(const std::string& endpoint, const CurveKeys& keys = {});
   /// Replaces the keys of the encrypted endpoint, and closes the connections of peers that are no
   /// longer admitted. A new secret key closes all connections, because ZeroMQ must then bind again.

@@ -1,6 +1,7 @@
 #include "common/zmq/outgoing_connection.h"
 
 #include <fmt/core.h>
+#include <algorithm>
 #include <utility>
 
 #include "common/process/descriptor_limit.h"
@@ -69,17 +70,21 @@ Status OutgoingConnection::create_socket() {
 }
 
 void OutgoingConnection::use(const std::vector<std::string>& addresses) {
-  const std::string name = std::exchange(name_, {});
+  name_.clear();
   poller_.remove_fd(looked_up_->fd());
-  const std::string& address = addresses[attempts_++ % addresses.size()];
-  if (const Status connected = socket_->connect(endpoint_at(endpoint_, address));
-      !connected.is_ok()) {
-    fail_lookup(name, connected);
-    return;
-  }
-  for (PendingFrame& frame : std::exchange(pending_, {})) {
-    (void)socket_->send({}, std::move(frame.header), frame.bodies, frame.with_bodies);
-  }
+  untried_ = addresses;
+  const auto first = static_cast<std::ptrdiff_t>(attempts_++ % addresses.size());
+  std::rotate(untried_.begin(), untried_.begin() + first, untried_.end());
+  try_next_address();
+}
+
+void OutgoingConnection::try_next_address() {
+  const Status connected = socket_->connect(endpoint_at(endpoint_, untried_.front()));
+  untried_.erase(untried_.begin());
+  if (!connected.is_ok()) return fail_lookup(name_in_endpoint(endpoint_), connected);
+  for (const PendingFrame& frame : pending_)
+    (void)socket_->send({}, frame.header, frame.bodies, frame.with_bodies);
+  if (untried_.empty()) pending_.clear();
 }
 
 void OutgoingConnection::fail_lookup(const std::string& name, const Status& why) {
@@ -103,6 +108,8 @@ Status OutgoingConnection::connect(const std::string& endpoint) {
 void OutgoingConnection::close(std::chrono::milliseconds linger) {
   local_error_.clear();
   failure_ = ZmqSocket::Failure::kNone;
+  untried_.clear();
+  pending_.clear();
   if (!socket_.has_value()) return;
   poller_.remove(*socket_);
   poller_.remove_fd(looked_up_->fd());
@@ -111,7 +118,6 @@ void OutgoingConnection::close(std::chrono::milliseconds linger) {
   name_.clear();
   connected_.reset();
   established_ = false;
-  pending_.clear();
 }
 
 void OutgoingConnection::progress() {
@@ -144,7 +150,11 @@ bool OutgoingConnection::send(std::string header, const std::vector<SharedBytes>
                               bool with_bodies) {
   if (!socket_.has_value() || !local_error_.empty()) return false;
   progress();
-  if (name_.empty()) return socket_->send({}, std::move(header), bodies, with_bodies);
+  if (name_.empty()) {
+    if (pending_.size() >= kMaxPendingFrames) untried_.clear();
+    if (!untried_.empty()) pending_.push_back({header, bodies, with_bodies});
+    return socket_->send({}, std::move(header), bodies, with_bodies);
+  }
   if (pending_.size() >= kMaxPendingFrames) return false;
   pending_.push_back({std::move(header), bodies, with_bodies});
   return true;
@@ -159,7 +169,7 @@ bool OutgoingConnection::receive(WireMessage& message) {
 ZmqSocket::Failure OutgoingConnection::failure() {
   if (!socket_.has_value()) return failure_;
   progress();
-  while (const auto event = socket_->next_event()) on_event(*event);
+  while (const auto event = socket_ ? socket_->next_event() : std::nullopt) on_event(*event);
   return failure_;
 }
 
@@ -170,9 +180,20 @@ void OutgoingConnection::on_event(const ZmqSocket::Event& event) {
   switch (event.type) {
     case ZmqSocket::Event::Type::kConnected:
       connected_.emplace(event.descriptor);
+      untried_.clear();
+      pending_.clear();
       break;
     case ZmqSocket::Event::Type::kConnectFailed:
-      failure_ = Failure::kRefused;
+      if (untried_.empty()) {
+        failure_ = Failure::kRefused;
+        break;
+      }
+      // ZeroMQ would retry the same address, and keep the frames for it.
+      poller_.remove(*socket_);
+      socket_->set_linger(std::chrono::milliseconds(0));
+      socket_.reset();
+      if (const Status created = create_socket(); !created.is_ok()) return fail(created.message());
+      try_next_address();
       break;
     case ZmqSocket::Event::Type::kHandshakeSucceeded:
       established_ = true;

@@ -18,10 +18,10 @@ namespace segue {
 
 /// A DEALER connection with asynchronous name resolution. ZeroMQ resolves names on its I/O thread,
 /// where slow DNS would stall all other sockets, so this class passes it only numeric addresses.
-/// Each attempt resolves the name again and rotates through its addresses. While DNS is
-/// unresponsive, the last known addresses are used. After a failed handshake, the next attempt
-/// expects the next server key in ZmqSocket::Options::curve. Not thread-safe. The context and
-/// poller must outlive it.
+/// Each attempt resolves the name again, starts with the next of its addresses, and counts as
+/// refused only if all of them refuse. While DNS is unresponsive, the last known addresses are
+/// used. After a failed handshake, the next attempt expects the next server key in
+/// ZmqSocket::Options::curve. Not thread-safe. The context and poller must outlive it.
 class OutgoingConnection {
  public:
   OutgoingConnection(ZmqContext& context, Poller& poller, ZmqSocket::Options options,
@@ -66,9 +66,11 @@ class OutgoingConnection {
   /// oldest successful lookup. Returns a failed lookup only if it is the newest.
   const NameLookup* answered() const;
   Status connect(const std::string& endpoint);
-  /// Connects to one of `addresses`, chosen round-robin, and sends the frames buffered during the
-  /// DNS lookup. Clears `name_` to mark the lookup as finished.
+  /// Connects to one of `addresses`, chosen round-robin. Clears `name_` to mark the lookup as
+  /// finished.
   void use(const std::vector<std::string>& addresses);
+  /// Connects to the first of `untried_`, and sends the buffered frames.
+  void try_next_address();
   Status create_socket();
   void on_event(const ZmqSocket::Event& event);
   void fail_lookup(const std::string& name, const Status& why);
@@ -86,7 +88,8 @@ class OutgoingConnection {
   std::string endpoint_;
   std::string name_;  // the host name being resolved, if any
   std::string local_error_;
-  std::vector<PendingFrame> pending_;
+  std::vector<std::string> untried_;   // the name's other addresses, until one accepts
+  std::vector<PendingFrame> pending_;  // kept during the lookup, and for the untried addresses
   /// Outstanding DNS lookups by host name, oldest first. A lost DNS query stalls its lookup for 5
   /// seconds, so a reconnect starts another one. The first to succeed is used.
   std::map<std::string, std::vector<std::shared_ptr<const NameLookup>>> lookups_;

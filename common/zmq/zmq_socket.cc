@@ -215,6 +215,9 @@ void ZmqSocket::set_server_security(const std::string& zap_domain, const std::st
 }
 
 Status ZmqSocket::bind(const std::string& endpoint) {
+  // Both spellings accept IPv4 and IPv6, but ZeroMQ falls back to IPv4 only for *.
+  if (endpoint.starts_with("tcp://[::]:"))
+    return bind_address(endpoint_at(endpoint, "*"), endpoint);
   const std::string name = name_in_endpoint(endpoint);
   if (name.empty() || name == "*") return bind_address(endpoint, endpoint);
   // ZeroMQ cannot bind a host name, so resolve it first.
@@ -247,7 +250,7 @@ Status ZmqSocket::bind_address(const std::string& address, const std::string& en
     holder_->socket.use().bind(address);
     return Status::ok();
   } catch (const zmq::error_t& error) {
-    return Status(Code::kInvalidConfig,
+    return Status(error.num() == EADDRINUSE ? Code::kResourceError : Code::kInvalidConfig,
                   fmt::format("cannot listen on {}: {}", endpoint, error.what()));
   }
 }

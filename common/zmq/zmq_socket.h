@@ -121,7 +121,7 @@ class ZmqSocket {
   /// Sets the ZAP domain and the CURVE key for later calls of bind(). An empty key disables CURVE.
   void set_server_security(const std::string& zap_domain, const std::string& secret_key);
   /// Binds `endpoint`. For a host name, blocks to resolve it and binds all its local addresses.
-  /// Returns INVALID_CONFIG with the system's reason on failure.
+  /// Returns RESOURCE_ERROR if the address is in use, and INVALID_CONFIG for other failures.
   Status bind(const std::string& endpoint);
   Status connect(const std::string& endpoint);
   /// Returns the most recently bound endpoint, with a wildcard port resolved.

@@ -4,38 +4,38 @@ cluster: ${SEGUE_CLUSTER:-segue}
 routers:
   - id: r1
     endpoint: tcp://r1:5680
-    listen: tcp://0.0.0.0:5680
-    amqp_listen: 0.0.0.0:5672
-    # mqtt_listen: 0.0.0.0:1883
-    # web_mqtt_listen: 0.0.0.0:15675
-    # stomp_listen: 0.0.0.0:61613
-    # web_stomp_listen: 0.0.0.0:15674
-    http_listen: 0.0.0.0:15672
-    metrics_listen: 0.0.0.0:15692
+    listen: "tcp://[::]:5680"
+    amqp_listen: "[::]:5672"
+    # mqtt_listen: "[::]:1883"
+    # web_mqtt_listen: "[::]:15675"
+    # stomp_listen: "[::]:61613"
+    # web_stomp_listen: "[::]:15674"
+    http_listen: "[::]:15672"
+    metrics_listen: "[::]:15692"
   - id: r2
     endpoint: tcp://r2:5680
-    listen: tcp://0.0.0.0:5680
-    amqp_listen: 0.0.0.0:5672
-    # mqtt_listen: 0.0.0.0:1883
-    # web_mqtt_listen: 0.0.0.0:15675
-    # stomp_listen: 0.0.0.0:61613
-    # web_stomp_listen: 0.0.0.0:15674
-    http_listen: 0.0.0.0:15672
-    metrics_listen: 0.0.0.0:15692
+    listen: "tcp://[::]:5680"
+    amqp_listen: "[::]:5672"
+    # mqtt_listen: "[::]:1883"
+    # web_mqtt_listen: "[::]:15675"
+    # stomp_listen: "[::]:61613"
+    # web_stomp_listen: "[::]:15674"
+    http_listen: "[::]:15672"
+    metrics_listen: "[::]:15692"
 
 nodes:
   - id: n1
     endpoint: tcp://n1:7101
-    listen: tcp://0.0.0.0:7101
-    metrics_listen: 0.0.0.0:15692
+    listen: "tcp://[::]:7101"
+    metrics_listen: "[::]:15692"
   - id: n2
     endpoint: tcp://n2:7101
-    listen: tcp://0.0.0.0:7101
-    metrics_listen: 0.0.0.0:15692
+    listen: "tcp://[::]:7101"
+    metrics_listen: "[::]:15692"
   - id: n3
     endpoint: tcp://n3:7101
-    listen: tcp://0.0.0.0:7101
-    metrics_listen: 0.0.0.0:15692
+    listen: "tcp://[::]:7101"
+    metrics_listen: "[::]:15692"
 
 replication:
   factor: 3

@@ -5,16 +5,16 @@ cluster: ${SEGUE_CLUSTER:-segue}
 routers:
   - id: r1
     endpoint: tcp://127.0.0.1:5680
-    listen: tcp://0.0.0.0:5680
-    amqp_listen: 0.0.0.0:5672
-    # MQTT is off unless these variables hold addresses, such as 0.0.0.0:1883 and 0.0.0.0:15675.
+    listen: "tcp://[::]:5680"
+    amqp_listen: "[::]:5672"
+    # MQTT is off unless these variables hold addresses, such as [::]:1883 and [::]:15675.
     mqtt_listen: ${SEGUE_MQTT_LISTEN:-}
     web_mqtt_listen: ${SEGUE_WEB_MQTT_LISTEN:-}
     # So is STOMP, whose usual ports are 61613 and 15674.
     stomp_listen: ${SEGUE_STOMP_LISTEN:-}
     web_stomp_listen: ${SEGUE_WEB_STOMP_LISTEN:-}
-    http_listen: 0.0.0.0:15672
-    metrics_listen: 0.0.0.0:15692
+    http_listen: "[::]:15672"
+    metrics_listen: "[::]:15692"
 
 nodes:
   - id: n1

@@ -106,6 +106,7 @@ ManagementServer::ManagementServer(const RouterConfig& self, PostToRouter post, 
 
 void ManagementServer::start(const ClusterConfig& config, tcp::Server& server) {
   server_ = &server;
+  path_prefix_ = config.http.path_prefix;
   const OauthConfig& oauth = config.oauth;
   security_policy_ = kContentSecurityPolicy;
   JsonWriter settings;
@@ -160,7 +161,15 @@ void ManagementServer::handle(http::Request request, const http::Respond& respon
                  "this router does not answer to the host {}; add its name to http.allowed_hosts",
                  in_quotes(request.header("host")))));
   }
-  Result<Url> url = parse_url(request.target);
+  std::string_view target = request.target;
+  if (!path_prefix_.empty() && target.substr(0, target.find('?')) == path_prefix_) {
+    // The console's URLs are relative, so they need the final slash.
+    http::Response redirect{302};
+    redirect.headers.emplace_back("Location", path_prefix_ + '/');
+    return respond(std::move(redirect));
+  }
+  if (target.starts_with(path_prefix_ + '/')) target.remove_prefix(path_prefix_.size());
+  Result<Url> url = parse_url(target);
   if (!url) return respond(response_of(url.status()));
   const std::vector<std::string>& path = url->segments;
   if (path.empty()) return respond(serve_file(request, "index.html"));

@@ -34,7 +34,7 @@ class ManagementServer {
 
   /// Prepares to serve requests on `server`.
   void start(const ClusterConfig& config, tcp::Server& server);
-  /// Opens a listener and returns its bound address, or INVALID_CONFIG if it cannot be bound.
+  /// Opens a listener and returns its bound address. Fails like tcp::Server::listen().
   /// Requires start(), and for TLS that the server has its certificate.
   Result<std::string> listen(const std::string& address, tcp::Transport transport);
   /// Applies the allowed hosts.
@@ -57,6 +57,7 @@ class ManagementServer {
   Logger& log_;
   tcp::Server* server_ = nullptr;
   // start() sets these before the first request.
+  std::string path_prefix_;
   std::string security_policy_;
   std::string login_settings_;  // the body of /api/auth
   const std::shared_ptr<RequestBudget> budget_;

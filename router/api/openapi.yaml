@@ -12,7 +12,8 @@ info:
     routers that answer within 2 seconds. Administrators and monitoring users see all of them, and other users see
     their own.
 servers:
-  - url: /api
+  - url: .
+    description: The directory of this document, which is /api unless a path prefix precedes it.
 security:
   - basic: []
   - bearer: []

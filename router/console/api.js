@@ -1,11 +1,11 @@
 // The client of the management API, and the login that it sends.
 
 import {sentence} from './format.js';
-import {accessToken, forgetTokens} from './sso.js';
+import {accessToken, forgetTokens, storageKey} from './sso.js';
 
 const READ_TIMEOUT_MS = 20000;
 const WRITE_TIMEOUT_MS = 120000;
-const LOGIN_KEY = 'segue.login';
+const LOGIN_KEY = storageKey('login');
 // RabbitMQ's fixed values of `reason` for a refused login. The text for people is in `detail`.
 const LOGIN_REFUSALS = ['Not_Authorized', 'Not management user', undefined];
 

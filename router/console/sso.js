@@ -1,7 +1,10 @@
 // Single sign-on: OAuth 2's authorization code flow with PKCE (RFC 7636), as a public client.
 
-const FLOW_KEY = 'segue.flow';
-const TOKENS_KEY = 'segue.tokens';
+/** Includes the console's path, so that a cluster under another path is not sent this login. */
+export const storageKey = (name) => `segue.${name}:${new URL('.', location).pathname}`;
+
+const FLOW_KEY = storageKey('flow');
+const TOKENS_KEY = storageKey('tokens');
 const RENEW_BEFORE_MS = 15000;
 
 let renewal = null;

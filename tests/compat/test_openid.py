@@ -75,8 +75,9 @@ def test_single_sign_on_renews_its_token_until_the_provider_is_down(cluster, iss
             console.click("Sign-in")
             console.click("Continue")
             console.find("footer", "Signed in as ann")
-            first = console.run("return sessionStorage.getItem('segue.tokens')")
-            eventually(lambda: console.refresh() or console.run("return sessionStorage.getItem('segue.tokens')") != first)
+            read_tokens = "return sessionStorage.getItem('segue.tokens:/')"
+            first = console.run(read_tokens)
+            eventually(lambda: console.refresh() or console.run(read_tokens) != first)
         console.after_refresh("form.login", "sign in again")
         console.click("Use single sign-on")
         console.find("[role=alert]", "did not answer")

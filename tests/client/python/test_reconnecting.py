@@ -1,4 +1,6 @@
 import random
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -167,3 +169,14 @@ def test_a_message_that_arrives_slowly_does_not_end_the_session(connection, queu
     with segue.connect([proxy.endpoint], heartbeat=0.5) as slow:
         assert drain(slow, queue) == [body]
     assert proxy.connections == 1
+
+
+def test_a_name_with_both_families_reaches_an_ipv4_listener(cluster, installed, tmp_path):
+    unshare = ["unshare", "--mount", "--map-root-user"]
+    if subprocess.run([*unshare, "true"]).returncode != 0:
+        pytest.skip("needs mount namespaces")
+    host, port = cluster.endpoint().removeprefix("tcp://").split(":")
+    (tmp_path / "hosts").write_text(f"fe80::1 both\n{host} both\n")  # a link-local address fails at once
+    script = f"import segue; segue.connect('both:{port}').close()"
+    with_hosts = f'mount --bind {tmp_path}/hosts /etc/hosts && exec "$0" "$@"'
+    subprocess.run([*unshare, "sh", "-c", with_hosts, sys.executable, "-c", script], cwd=installed, check=True)

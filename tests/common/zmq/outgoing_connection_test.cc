@@ -166,22 +166,22 @@ TEST_F(OutgoingConnections, UsesTheLastKnownAddressWhileDnsHangs) {
   EXPECT_EQ(connection.local_error(), "the name 'once.example' was not found: gone");
 }
 
-TEST_F(OutgoingConnections, EachAttemptResolvesAgainAndRotatesAddresses) {
+TEST_F(OutgoingConnections, EachAttemptResolvesAgainAndTriesAllAddresses) {
   const Counter lookups = std::make_shared<std::atomic<int>>(0);
   OutgoingConnection connection(context_, poller_, {}, [lookups](const std::string&) {
     ++*lookups;
     return std::vector<std::string>{"::1", "127.0.0.1"};  // the server listens only on IPv4
   });
-  ASSERT_TRUE(connection.open(endpoint("both.example")).is_ok());
-  ASSERT_TRUE(wait([&] { return connection.failure() == ZmqSocket::Failure::kRefused; }));
-  EXPECT_EQ(connection.local_error(), "");
-  ASSERT_TRUE(connection.open(endpoint("both.example")).is_ok());
-  ASSERT_TRUE(connection.send("hello", {}, false));
-  WireMessage message;
-  ASSERT_TRUE(wait([&] {
-    (void)connection.receive(message);
-    return server_.receive(message);
-  }));
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    ASSERT_TRUE(connection.open(endpoint("both.example")).is_ok());
+    ASSERT_TRUE(connection.send("hello", {}, false));
+    WireMessage message;
+    ASSERT_TRUE(wait([&] {
+      (void)connection.receive(message);
+      EXPECT_EQ(connection.failure(), ZmqSocket::Failure::kNone);
+      return server_.receive(message) && message.header.view() == "hello";
+    }));
+  }
   EXPECT_EQ(*lookups, 2);
 }
 

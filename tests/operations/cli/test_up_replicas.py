@@ -70,6 +70,12 @@ def up(tmp_path):
         made.process.wait()
 
 
+def test_etcd_ignores_a_proxy(up):
+    proxy = dict.fromkeys(["http_proxy", "https_proxy", "all_proxy"], "http://127.0.0.1:1") | {"no_proxy": "localhost"}
+    up.start("--replicas", "3", env=os.environ | proxy | {name.upper(): value for name, value in proxy.items()})
+    up.stop()
+
+
 def test_etcd_is_supervised_and_a_lost_node_is_rebuilt(up):
     up.start("--replicas", "3")
     up.assert_in_sync(3)

@@ -148,7 +148,7 @@ def test_the_values_of_a_release_with_two_images_are_accepted(render):
 def test_pods_of_other_namespaces_reach_the_management_api_by_default(render):
     objects = render(service={"type": "LoadBalancer"})
     config = configuration(objects)
-    assert config["routers"][0]["http_listen"] == "0.0.0.0:15672"
+    assert config["routers"][0]["http_listen"] == "[::]:15672"
     assert config["security"]["require_login"]
     for host in ("segue-console.messaging", "segue-console.messaging.svc.cluster.local"):
         assert host in config["http"]["allowed_hosts"]
@@ -180,7 +180,7 @@ def test_optional_listeners_are_configured_exposed_and_admitted(render, job, val
     objects = render(**values, console={"tlsSecret": secret})
     is_optional = re.compile("mqtt|stomp").search
     assert {key: value for key, value in configuration(objects)["routers"][0].items() if is_optional(key)} == {
-        name.replace("-", "_") + "_listen": f"0.0.0.0:{port}" for name, port in expected.items()}
+        name.replace("-", "_") + "_listen": f"[::]:{port}" for name, port in expected.items()}
     for ports, key in ((objects["Service/segue"]["spec"]["ports"], "port"),
                        (container(objects, WORKLOADS["routers"])["ports"], "containerPort")):
         assert {port["name"]: port[key] for port in ports if is_optional(port["name"])} == expected
@@ -247,3 +247,19 @@ def test_the_setup_job_needs_no_role_if_the_secrets_exist(render, job):
     assert not [name for name in objects if name.startswith(("Role", "ServiceAccount"))]
     assert job.run(objects).returncode == 0
     assert job.secrets() == {}
+
+
+@pytest.mark.parametrize("address, host", [("10.0.0.1", "10.0.0.1"), ("fd00::1", "[fd00::1]")])
+def test_a_router_accepts_the_address_of_its_pod(render, tmp_path, address, host):
+    (tmp_path / "segue-router").write_text('#!/bin/sh\necho "$SEGUE_ROUTER_ADDRESS" "$4"')
+    (tmp_path / "segue-router").chmod(0o755)
+    variables = {"PATH": f"{tmp_path}:/bin", "SEGUE_ROUTER_ADDRESS": address, "SEGUE_ROUTER_ID": "r"}
+    command = container(render(), WORKLOADS["routers"])["command"]
+    assert subprocess.check_output(command, env=variables, text=True) == f"{host} r\n"
+
+
+@pytest.mark.parametrize("config, path", [({}, "/"), ({"http": {"path_prefix": "/segue"}}, "/segue")])
+def test_the_ingress_follows_the_path_prefix(render, config, path):
+    objects = render(ingress={"enabled": True, "host": "example.com", "tlsSecret": "tls"}, config=config)
+    ingress = next(item for name, item in objects.items() if name.startswith("Ingress/"))
+    assert ingress["spec"]["rules"][0]["http"]["paths"][0]["path"] == path

@@ -31,8 +31,9 @@ def provider():
 
 @pytest.fixture
 def make_broker(make_cluster, provider):
-    def make(**oauth):
-        made = make_cluster(nodes=1, settings={"oauth": {"resource_server_id": "segue", "issuer": provider.issuer} | oauth})
+    def make(settings=None, **oauth):
+        oauth = {"resource_server_id": "segue", "issuer": provider.issuer} | oauth
+        made = make_cluster(nodes=1, settings={"oauth": oauth} | (settings or {}))
         made.login = ("", provider.token(ADMINISTRATOR, sub="root"))
         return made
 
@@ -387,11 +388,12 @@ def test_a_silent_provider_does_not_delay_logins_with_known_keys(cluster, provid
     assert cluster.stop("r1") == 0
 
 
-def test_single_sign_on_in_the_console(make_broker, provider):
-    cluster = make_broker(client_id="console")
+@pytest.mark.parametrize("prefix", ["", "/segue"])
+def test_single_sign_on_in_the_console(make_broker, provider, prefix):
+    cluster = make_broker(client_id="console", settings={"http": {"path_prefix": prefix}})
     cluster.api("PUT", "queues/%2F/jobs", {"durable": True})
     with start_chromium() as driver:
-        console = Console(driver, f"http://{cluster.address()}/")
+        console = Console(driver, f"http://{cluster.address()}{prefix}/")
         driver.get(console.url + "?code=forged&state=forged")
         console.find("[role=alert]", "did not start")
         console.open("queues")
@@ -401,6 +403,7 @@ def test_single_sign_on_in_the_console(make_broker, provider):
         console.click("Use single sign-on")
         console.find("tbody a", "jobs")
         console.find("footer", "Signed in as ann")
+        assert driver.current_url.startswith(console.url)
         assert "code=" not in driver.current_url and not console.query("button", "Change password")
         eventually(lambda: provider.renewals)
         console.click("Sign out")

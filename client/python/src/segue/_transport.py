@@ -69,8 +69,12 @@ class Keys:
             socket.curve_publickey = zmq.curve_public(self._secret)
             socket.curve_secretkey = self._secret
 
+    def prefers_ipv6(self, endpoint: str) -> bool:
+        """Alternates after each round of keys, because ZeroMQ tries only one address of a host name."""
+        return "[" in endpoint or self._failures[endpoint] // max(len(self._routers), 1) % 2 == 0
+
     def try_next(self, endpoint: str) -> None:
-        """Selects another router key for the next connection to `endpoint`."""
+        """Selects another router key or address family for the next connection to `endpoint`."""
         self._failures[endpoint] += 1
 
 
@@ -85,7 +89,7 @@ class Transport:
         self._answered = False
         self._descriptor: int | None = None  # of the connection, which ZeroMQ owns
         self._socket = context.socket(zmq.DEALER)
-        self._socket.ipv6 = True
+        self._socket.ipv6 = keys.prefers_ipv6(endpoint)
         self._socket.sndhwm = 0  # the protocol's flow control limits the queue
         self._socket.reconnect_ivl = 60_000  # a session cannot continue on a new connection
         # Without a ZAP domain, ZeroMQ would take an answer in another protocol for its own version 1.

@@ -72,8 +72,8 @@ nodes:
 {{- range $number := until (int .Values.nodes.replicas) }}
 - id: {{ $service }}-{{ . }}
   endpoint: tcp://{{ $service }}-{{ . }}.{{ $service }}:7101
-  listen: tcp://0.0.0.0:7101
-  metrics_listen: 0.0.0.0:15692
+  listen: "tcp://[::]:7101"
+  metrics_listen: "[::]:15692"
   {{- with $.Values.nodes.zones }}
   {{- if ge $number (len .) }}{{ fail "nodes.zones must name a zone for every node" }}{{ end }}
   zone: {{ index . $number | quote }}
@@ -95,18 +95,18 @@ routers:
   # Each router pod fills in its own name and address. Nodes use the defaults, because the list cannot be empty.
   - id: ${SEGUE_ROUTER_ID:-placeholder}
     endpoint: tcp://${SEGUE_ROUTER_ADDRESS:-{{ $name }}}:5680
-    listen: tcp://0.0.0.0:5680
-    metrics_listen: 0.0.0.0:15692
-    http_listen: {{ if include "segue.plainHttp" . }}0.0.0.0{{ else }}127.0.0.1{{ end }}:15672
+    listen: "tcp://[::]:5680"
+    metrics_listen: "[::]:15692"
+    http_listen: "{{ if include "segue.plainHttp" . }}[::]{{ else }}127.0.0.1{{ end }}:15672"
 {{- if include "segue.plainAmqp" . }}
-    amqp_listen: 0.0.0.0:5672
+    amqp_listen: "[::]:5672"
 {{- end }}
 {{- range $listener, $port := include "segue.optionalPorts" . | fromJson }}
-    {{ replace "-" "_" $listener }}_listen: 0.0.0.0:{{ $port }}
+    {{ replace "-" "_" $listener }}_listen: "[::]:{{ $port }}"
 {{- end }}
 {{- if .Values.console.tlsSecret }}
-    amqps_listen: 0.0.0.0:5671
-    https_listen: 0.0.0.0:15671
+    amqps_listen: "[::]:5671"
+    https_listen: "[::]:15671"
 tls:
   certificate_file: /etc/segue/tls/tls.crt
   key_file: /etc/segue/tls/tls.key

@@ -31,7 +31,7 @@ spec:
     - host: {{ quote $host }}
       http:
         paths:
-          - path: /
+          - path: {{ dig "http" "path_prefix" "" $.Values.config | default "/" | quote }}
             pathType: Prefix
             backend:
               service: {name: {{ .Release.Name }}-console, port: {name: {{ $port }}}}

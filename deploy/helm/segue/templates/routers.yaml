@@ -43,7 +43,13 @@ spec:
       {{- include "segue.podSpec" $router | nindent 6 }}
       containers:
         - {{- include "segue.container" $router | nindent 10 }}
-          command: [segue-router, --config, /etc/segue/config/cluster.yaml, --id, $(SEGUE_ROUTER_ID)]
+          command:
+            - sh
+            - -c
+            - |
+              # In an endpoint, an IPv6 address needs brackets.
+              case $SEGUE_ROUTER_ADDRESS in *:*) SEGUE_ROUTER_ADDRESS="[$SEGUE_ROUTER_ADDRESS]" ;; esac
+              exec segue-router --config /etc/segue/config/cluster.yaml --id "$SEGUE_ROUTER_ID"
           env:
             # Pod names are unique, so an old and a new router never share an id during an update.
             - name: SEGUE_ROUTER_ID
