@@ -23,7 +23,7 @@ usage_error() {
 cpp_files() { git ls-files -z --cached --others --exclude-standard -- '*.cc' '*.h'; }
 
 shell_files() {
-  printf '%s\0' dev .ci/run deploy/debian/{postinst,prerm,postrm}
+  printf '%s\0' dev .ci/run deploy/debian/{preinst,postinst,prerm,postrm}
   git ls-files -z --cached --others --exclude-standard -- '*.sh'
 }
 

@@ -14,6 +14,7 @@
 #include "common/service/service_loop.h"
 #include "node/program.h"
 #include "node/startup_signal_guard.h"
+#include "server/port_wait.h"
 #include "server/single_node_broker.h"
 #include "storage/io/posix_file_system.h"
 
@@ -35,6 +36,7 @@ constexpr const char* kFooter =
     "  69  cannot listen on one of its addresses\n"
     "  71  I/O error, full disk or corrupt data\n"
     "  73  the data directory is in use, lost, or belongs to another node or cluster\n"
+    "  75  as a systemd service: another program has held one of its ports for 30 s\n"
     "  78  the configuration or a definitions file is invalid, or the data directory\n"
     "      cannot be created\n"
     "\n"
@@ -97,12 +99,16 @@ int run(ClusterConfig& config, const node::LoadedDefinitions& definitions,
   std::optional<node::StartupSignalGuard> signal_guard(std::in_place, loop.signals(), log);
   const auto node =
       node::NodeProcess::create(config, node_id, std::move(*definitions), files, random, loop);
+  PortWait port_wait(loop.system_clock(), log);
   node::ExitCode failure = node::kExitUnavailable;
   // Listen before recovery, which can take longer than a liveness probe waits.
   Status started = loop.listen();
   if (started) started = node->start(*policy, failure);
   signal_guard.reset();
-  if (!started) return node::report_start_failure(started, failure, config, *policy, node_id, log);
+  if (!started) {
+    return port_wait.exit_code(
+        started, node::report_start_failure(started, failure, config, *policy, node_id, log));
+  }
   // A slow disk must not delay heartbeats, logins or the console.
   node->stop_writing_inline();
 
@@ -113,7 +119,7 @@ int run(ClusterConfig& config, const node::LoadedDefinitions& definitions,
   if (started = router->start(); !started) {
     log.error("router_not_started", {{"router", config.routers.front().id}, {"reason", started}});
     log.flush();
-    return node::kExitUnavailable;
+    return port_wait.exit_code(started, node::kExitUnavailable);
   }
   SingleNodeBroker broker(config, std::move(router), *node);
   loop.run(broker);

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs libsegue-dev on a fresh Debian 12, and builds and runs its examples. Called by release-test.sh.
-# Usage: tests/deploy/dev-package-test.sh DIRECTORY, where DIRECTORY holds the packages libsegue-dev and segue.
+# Usage: tests/deploy/dev-package-test.sh DIRECTORY, where DIRECTORY holds the Debian packages of a release.
 set -euo pipefail
 dist=$(realpath "$1")
 cd "$(dirname "$0")/../.."
@@ -20,11 +20,10 @@ build_examples() {
 
 prepare_podman
 mkdir -p "$work/context"
-cp "$dist"/libsegue-dev_*.deb "$work/context/dev.deb"
-cp "$dist"/segue_*.deb "$work/context/segue.deb"
+cp "$dist"/*.deb "$work/context"
 # No library is named here, so the package's dependencies must be complete.
-derive_image $test_image 'COPY dev.deb segue.deb /' 'RUN rm -f /etc/dpkg/dpkg.cfg.d/docker' \
-  "$(apt_install /dev.deb /segue.deb g++ cmake make protobuf-compiler)"
+derive_image $test_image 'COPY *.deb /' 'RUN rm -f /etc/dpkg/dpkg.cfg.d/docker' \
+  "$(apt_install '/*.deb' g++ cmake make protobuf-compiler)"
 
 expect_output '^order 999$' run "$(build_examples client)
   segue up --nodes 1 --data-dir /tmp/data >/tmp/up.log 2>&1 &

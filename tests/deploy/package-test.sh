@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the Debian package in a fresh Debian 12 container that runs systemd, and follows
+# Installs the Debian packages in a fresh Debian 12 container that runs systemd, and follows
 # docs/how-to/install-the-debian-package.md. Called by `./dev test package` with the programs' directory.
 set -euo pipefail
 bin=$(realpath "${1:?usage: tests/deploy/package-test.sh BIN_DIR}")
@@ -26,13 +26,17 @@ exec </dev/null
 
 scripts/deps.sh --quiet package lintian
 prepare_podman
-say "building the package, and a later version of it"
-mkdir "$work/old" "$work/new"
-old=$(deploy/debian/build.sh "$bin" "$work/old")
-new=$(SEGUE_PACKAGE_VERSION=$(dpkg-deb --field "$old" Version)+1 deploy/debian/build.sh "$bin" "$work/new")
-dpkg-deb --field "$old" Version Depends
+say "building the packages, a later version of them, and one package with the files of both"
+readonly old=$work/old new=$work/new single=$work/single
+mkdir "$old" "$new" "$single"
+deploy/debian/build.sh "$bin" "$old"
+SEGUE_PACKAGE_VERSION=$(dpkg-deb --field "$old"/segue_*.deb Version)+1 deploy/debian/build.sh "$bin" "$new"
+dpkg-deb --raw-extract "$old"/segue_*.deb "$single/root"
+dpkg-deb --extract "$old"/segue-cli_*.deb "$single/root"
+sed -i 's/segue-cli ([^)]*), //' "$single/root/DEBIAN/control"
+quietly dpkg-deb -Znone --build "$single/root" "$single/segue.deb"
 say "running lintian"
-quietly lintian --fail-on error,warning "$old"
+quietly lintian --fail-on error,warning "$old"/*.deb
 
 # The container has no network, so download the declared dependencies now, without installing them.
 # Docker's base image forbids starting services, deletes downloaded packages and omits documents.
@@ -40,15 +44,88 @@ say "booting Debian"
 derive_image localhost/segue-test-systemd \
   'RUN rm -f /usr/sbin/policy-rc.d /etc/apt/apt.conf.d/docker-clean /etc/dpkg/dpkg.cfg.d/docker' \
   'RUN apt-get update && apt-get install -y --no-install-recommends systemd dbus curl amqp-tools' \
-  "RUN apt-get satisfy -y --no-install-recommends --download-only '$(dpkg-deb --field "$old" Depends)'"
+  "RUN apt-get satisfy -y --no-install-recommends --download-only '$(dependencies "$old")'"
 # systemd needs CAP_SYS_ADMIN to set up the services' sandboxes.
 quietly podman run --detach --name "$machine" --systemd always --cap-add SYS_ADMIN --cgroupns private --network none \
   --security-opt apparmor=unconfined --ulimit nofile=20000:20000 --ulimit nproc=4096:4096 -v "$work:$work:ro" \
   localhost/segue-test-systemd /lib/systemd/systemd
 eventually run systemctl is-active multi-user.target
-install_package() { run apt-get install -y --no-install-recommends "$1"; }
+# install_package DIRECTORY: installs all packages in the directory.
+install_package() { run apt-get install -y --no-install-recommends "$1"/*.deb; }
+purge() { quietly run apt-get purge -y segue segue-cli; }
+stopped() { [ "$(run systemctl is-active "$1")" = inactive ]; }
+expect_disabled() {
+  expect_refusal '^disabled' run systemctl is-enabled segue-server
+  stopped segue-server || fail "the disabled service was started"
+}
+reboot_machine() {
+  quietly podman restart --time 120 "$machine"
+  eventually run systemctl is-active multi-user.target
+}
+# hold_port ADDRESS: listens on the address, until release_port.
+hold_port() { quietly run systemd-run --unit holder --socket-property "ListenStream=$1" sleep infinity; }
+release_port() { quietly run systemctl stop holder.socket; }
 
-say "installing the package"
+say "installing only the command"
+quietly run apt-get install -y --no-install-recommends "$old"/segue-cli_*.deb
+expect_output --from run segue migrate --help
+expect_refusal 'install the package segue' run segue check /var/lib
+expect_refusal '^0 unit files' run systemctl list-unit-files 'segue*'
+
+say "installing while a port is taken"
+for address in 0.0.0.0:5672 '[::]:15692'; do
+  hold_port "$address"
+  expect_output "listens on port ${address##*:}" install_package "$old"
+  release_port
+  expect_disabled
+  purge
+done
+
+say "installing beside a stopped RabbitMQ without systemd, as in an image, and then booting and upgrading"
+run touch /usr/sbin/rabbitmq-server
+run mv /run/systemd/system /run/systemd/hidden
+expect_output 'systemctl enable --now segue-server' install_package "$old"
+# Without a machine id, systemd applies its presets.
+run rm /etc/machine-id
+reboot_machine
+expect_disabled
+run rm /usr/sbin/rabbitmq-server
+quietly install_package "$new"
+expect_disabled
+expect_refusal 'systemctl enable segue-server' run segue doctor
+
+say "enabling the service while its port is taken"
+hold_port 127.0.0.1:5672
+began=$SECONDS
+quietly run systemctl enable --now segue-server
+eventually run systemctl is-failed segue-server
+[ $((SECONDS - began)) -ge 30 ] || fail "the service gave up too early"
+expect_output 'held this port for 30 s' run journalctl --unit segue-server
+# A new start waits again, and gets a port that is released in time.
+quietly run systemctl start segue-server
+eventually run test -s /run/segue-server/port-taken-since
+release_port
+eventually run segue status
+
+say "reinstalling after RabbitMQ was installed"
+quietly run apt-get remove -y segue
+run touch /usr/sbin/rabbitmq-server
+expect_output 'RabbitMQ is installed' install_package "$new"
+expect_disabled
+run rm /usr/sbin/rabbitmq-server
+purge
+
+say "upgrading from a single package, whose service was stopped"
+quietly install_package "$single"
+quietly run systemctl stop segue.target
+quietly install_package "$new"
+expect_output '^segue-cli:' run dpkg --search /usr/bin/segue
+stopped segue-server || fail "the upgrade started the service"
+quietly run systemctl is-enabled segue-server
+purge
+run rm -rf /var/lib/segue
+
+say "installing the packages"
 quietly install_package "$old"
 eventually run segue status
 run segue status
@@ -124,7 +201,6 @@ quietly run systemctl enable --now segue-node@n2
 quietly run segue node add n2 tcp://127.0.0.1:7412 --wait
 quietly run segue node drain n1 --wait
 quietly run segue node remove n1
-stopped() { [ "$(run systemctl is-active "$1")" = inactive ]; }
 eventually stopped segue-node@n1
 quietly run systemctl disable segue-node@n1
 run sed -i '/- id: n1/,+3d; /^catalog:/d' $config
@@ -132,6 +208,9 @@ run sed -i '/- id: n1/,+3d; /^catalog:/d' $config
 say "upgrading the package"
 before=$(process_ids segue-node@n2 segue-router@r1)
 expect_output 'still use the old version' install_package "$new"
+run touch /etc/segue/installed.bundle
+expect_output 'one machine at a time' run dpkg-reconfigure segue
+run rm /etc/segue/installed.bundle
 [ "$(process_ids segue-node@n2 segue-router@r1)" = "$before" ] || fail "the upgrade restarted a process"
 quietly run systemctl restart segue.target
 eventually run segue status
@@ -142,7 +221,7 @@ for unit in segue-node@n2 segue-router@r1; do
 done
 
 say "rebooting"
-quietly podman restart --time 120 "$machine"
+reboot_machine
 eventually run segue status
 { stopped segue-node@n1 && stopped segue-server; } || fail "a disabled service was started"
 

@@ -27,11 +27,11 @@ quietly actionlint .github/workflows/*.yml
 say "the tarball"
 expect_output from-the-cli on "$base_image" "$unpack; [ ! -e /opt/lib/libm.so.6 ]; $round_trip"
 
-say "the Debian package, its manuals and the debug symbols"
+say "the Debian packages, their manuals and the debug symbols"
 mkdir -p "$work/context"
-cp "$dist"/segue_*.deb "$work/context/segue.deb"
-derive_image localhost/segue-test-deb 'COPY segue.deb /' 'RUN rm -f /etc/dpkg/dpkg.cfg.d/docker' \
-  "$(apt_install /segue.deb man-db gdb xz-utils)"
+cp "$dist"/segue*.deb "$work/context"
+derive_image localhost/segue-test-deb 'COPY segue*.deb /' 'RUN rm -f /etc/dpkg/dpkg.cfg.d/docker' \
+  "$(apt_install '/segue*.deb' man-db gdb xz-utils)"
 expect_output from-the-cli on localhost/segue-test-deb "$round_trip"
 expect_output '--password-file' on localhost/segue-test-deb 'man segue-queue-declare'
 expect_output 'complete .*segue' on localhost/segue-test-deb \

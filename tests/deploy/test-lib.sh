@@ -73,6 +73,12 @@ build_image() {
 # apt_install PACKAGE...: prints a Dockerfile instruction for derive_image.
 apt_install() { echo "RUN apt-get update && apt-get install -y --no-install-recommends $*"; }
 
+# dependencies DIRECTORY: prints the Debian packages that Segue's packages in the directory depend on.
+dependencies() {
+  for package in "$1"/segue*.deb; do dpkg-deb --field "$package" Depends; done |
+    sed 's/segue-cli ([^)]*), //' | paste -sd ,
+}
+
 # derive_image NAME INSTRUCTION...: builds an image from the base image and some Dockerfile instructions.
 derive_image() {
   mkdir -p "$work/context"

@@ -2,11 +2,13 @@
 
 import ctypes
 import fcntl
+import os
 import re
 import signal
 import socket
 import struct
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -134,6 +136,37 @@ def test_refuses_what_needs_separate_processes(make_cluster, tmp_path):
     result = run("--config", make_cluster(start=False, kind=Cluster, nodes=1, settings=replication).config_file)
     assert result.returncode == 78 and "has replication settings" in result.stderr
     assert run("--config", "cluster.yaml", "--data-dir", tmp_path).returncode == 64
+
+
+def start_as_service(server, waited):
+    """Runs the server as systemd does, after a port has been taken for `waited` seconds. Returns the result, and the
+    number of seconds that the next attempt will count, or None."""
+    since = server.directory / "port-taken-since"
+    if waited is not None:
+        since.write_text(str(int((time.monotonic() - waited) * 1000)))
+    result = run("--config", server.config_file, env=os.environ | {"RUNTIME_DIRECTORY": str(server.directory)})
+    return result, time.monotonic() - int(since.read_text()) / 1000 if since.exists() else None
+
+
+@pytest.mark.parametrize("key, scheme", [("amqp_listen", ""), ("http_listen", ""), ("metrics_listen", ""),
+                                         ("endpoint", "tcp://")])
+def test_the_service_gives_up_a_port_that_stays_taken(make_server, key, scheme):
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        address = f"{scheme}127.0.0.1:{other.getsockname()[1]}"
+        server = make_server(start=False, router={key: address})
+        result, counted = start_as_service(server, waited=None)
+        assert result.returncode == 69 and counted is not None
+        result, counted = start_as_service(server, waited=10)
+        assert result.returncode == 69 and counted >= 10
+        result, counted = start_as_service(server, waited=30)
+        assert (result.returncode, counted) == (75, None)
+        assert address in result.stderr and "systemctl start segue-server" in result.stderr
+
+
+def test_the_service_keeps_waiting_for_an_address_that_the_machine_lacks(make_server):
+    server = make_server(start=False, router={"metrics_listen": "192.0.2.1:15692"})
+    result, counted = start_as_service(server, waited=30)
+    assert (result.returncode, counted) == (69, None), result.stderr
 
 
 def test_a_stop_finishes_the_publishes_and_keeps_the_acks(make_server):
