@@ -31,6 +31,10 @@ class ClusterInit final : public Command {
         init_.etcd,
         {"etcd", 0, "FILE",
          "use an existing etcd; FILE has the settings that belong under replication.etcd"});
+    options.size(
+        init_.memory,
+        {"memory", 0, "SIZE", "the memory of each machine (default for a new cluster: 2GiB)"},
+        1ull << 30, 16ull << 40);
     options.flag(init_.mqtt, {"mqtt", 0, "", "also serve MQTT, over TCP, TLS and WebSocket"});
     options.flag(init_.stomp, {"stomp", 0, "", "also serve STOMP, over TCP, TLS and WebSocket"});
     options.list(init_.removed, {"remove", 0, "HOST", "remove this machine; repeatable"});
@@ -104,10 +108,10 @@ class DoctorCommand final : public Command {
 std::vector<CommandEntry> setup_commands() {
   return {
       {"doctor", "check this machine, and name the remedy for each problem",
-       "Checks, as the user of the services: the configuration, keys and certificates, ports, the "
-       "other nodes with their clocks and versions, etcd, the limit on open files, free space and "
-       "the latency of syncs. Needs no login, and works while the services are down. Exits with 1 "
-       "if it finds a problem.\n\n"
+       "Checks, as the user of the services: the configuration, pending restarts, keys and "
+       "certificates, ports, the other nodes with their clocks and versions, etcd, memory, the "
+       "limit on open files, free space and the latency of syncs. Needs no login, and works while "
+       "the services are down. Exits with 1 if it finds a problem.\n\n"
        "Examples:\n"
        "  sudo segue doctor\n"
        "  sudo -u broker segue doctor --config cluster.yaml\n",
@@ -119,7 +123,7 @@ std::vector<CommandEntry> setup_commands() {
        "to add or remove machines, to renew certificates, or after you have edited that file. Then "
        "install the bundles that have changed. See docs/how-to/set-up-a-cluster.md.\n\n"
        "Examples:\n"
-       "  segue cluster init mq1 mq2 mq3\n"
+       "  segue cluster init mq1 mq2 mq3 --memory 8GiB\n"
        "  sudo segue cluster init mq1 mq2 mq3 --from /etc/segue/cluster.yaml\n"
        "  segue cluster init mq4 --remove mq3\n"
        "  segue cluster init --renew\n",
@@ -127,7 +131,7 @@ std::vector<CommandEntry> setup_commands() {
       {"cluster install", "install a machine's bundle and start its services",
        "Requires root and the Debian package. Writes the bundle's files to /etc/segue, joins etcd, "
        "and starts the services. Services that are running are reloaded, so clients stay "
-       "connected.\n\n"
+       "connected. Reports the settings that need a restart.\n\n"
        "Safe to repeat. Asks before it replaces an edited file, or a broker that has been used. "
        "Both are moved aside, not deleted.\n\n"
        "Example:\n"

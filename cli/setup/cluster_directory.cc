@@ -69,6 +69,7 @@ class ClusterDirectory {
     const bool changes_nodes = is_new_ ? options_.from.has_value() : layout_ != before;
     if (options_.mqtt) SEGUE_RETURN_IF_ERROR(enable_protocol("mqtt"));
     if (options_.stomp) SEGUE_RETURN_IF_ERROR(enable_protocol("stomp"));
+    if (options_.memory) size_memory(layout_, *options_.memory);
     if (is_new_ || layout_ != before) text_ = kLayoutHeader + yaml_text(layout_);
     SEGUE_RETURN_IF_ERROR(parse_layout(path(kConfigFile)));
     SEGUE_RETURN_IF_ERROR(check_exposure(config_));

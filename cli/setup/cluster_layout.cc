@@ -14,6 +14,9 @@ namespace segue::cli {
 namespace {
 
 constexpr std::size_t kEtcdMembers = 3;
+// Listens on all interfaces, with IPv4 and IPv6. A host's own name would not do, because Debian
+// resolves it to a loopback address.
+constexpr const char* kAllInterfaces = "::";
 
 /// Returns a setting as text. YAML reads an id such as 1 as a number.
 std::string setting_text(const JsonValue& value) {
@@ -22,12 +25,6 @@ std::string setting_text(const JsonValue& value) {
 
 std::string member_host(const JsonValue& member) {
   return host_of(setting_text(member["endpoint"]));
-}
-
-/// Returns the address that listens on all interfaces. A host's own name would not do, because
-/// Debian resolves it to a loopback address.
-std::string all_interfaces(const std::string& host) {
-  return host.find(':') == std::string::npos ? "0.0.0.0" : "::";
 }
 
 std::string listen_key(const ListenerType& type) {
@@ -61,14 +58,13 @@ void move_member(JsonValue& member, const std::string& host, const std::string& 
   const std::string endpoint = setting_text(member["endpoint"]);
   const std::string port = endpoint.starts_with("tcp://") ? port_of(endpoint) : default_port;
   member["endpoint"] = make_address("tcp://", host, port);
-  member["listen"] = make_address("tcp://", all_interfaces(host), port);
+  member["listen"] = make_address("tcp://", kAllInterfaces, port);
   for (auto& [key, value] : member.items()) {
     if (!key.ends_with("_listen") || kept.contains(key)) continue;
     const std::string address = setting_text(value);
     const bool is_wildcard = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
     if (!is_wildcard && !is_machine_address(address)) continue;
-    value =
-        make_address(key == "plain_listen" ? "tcp://" : "", all_interfaces(host), port_of(address));
+    value = make_address(key == "plain_listen" ? "tcp://" : "", kAllInterfaces, port_of(address));
   }
 }
 
@@ -88,15 +84,14 @@ void place_single_broker(JsonValue& config, const ClusterConfig& broker, const s
   JsonValue& router = config["routers"][0];
   const std::set<std::string> anonymous = anonymous_listeners(config);
   move_member(router, host, "5680", anonymous);
-  const std::string everywhere = all_interfaces(host);
   for (const ListenerConfig& listener : enabled_listeners(broker.routers.front())) {
     if (anonymous.contains(listen_key(listener))) continue;
-    router[listen_key(listener)] = make_address("", everywhere, port_of(listener.address));
+    router[listen_key(listener)] = make_address("", kAllInterfaces, port_of(listener.address));
     if (listener.tls) continue;
     // Each protocol in use also gets its listener with TLS.
     const ListenerType& secure = listener_type(fmt::format("{}s", listener.name));
     set_default(router, listen_key(secure).c_str(),
-                make_address("", everywhere, std::to_string(secure.port)));
+                make_address("", kAllInterfaces, std::to_string(secure.port)));
   }
 
   JsonValue& node = config["nodes"][0];
@@ -113,9 +108,15 @@ void add_listeners(JsonValue& config, std::string_view protocol) {
     for (const ListenerType& type : listener_types()) {
       if (type.protocol != protocol) continue;
       set_default(router, listen_key(type).c_str(),
-                  make_address("", all_interfaces(member_host(router)), std::to_string(type.port)));
+                  make_address("", kAllInterfaces, std::to_string(type.port)));
     }
   }
+}
+
+void size_memory(JsonValue& config, std::uint64_t machine_bytes) {
+  const std::uint64_t quarter = (machine_bytes / 4) >> 20 << 20;  // rounded down to MiB
+  for (JsonValue& node : config["nodes"]) node["memory_limit"] = format_size(2 * quarter);
+  for (JsonValue& router : config["routers"]) router["memory_limit"] = format_size(quarter);
 }
 
 void add_cluster_settings(JsonValue& config) {

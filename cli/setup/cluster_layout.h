@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <set>
 #include <string>
 #include <vector>
@@ -23,6 +24,10 @@ void place_single_broker(JsonValue& config, const ClusterConfig& broker, const s
 
 /// Gives every router the protocol's listeners that it lacks, on all interfaces.
 void add_listeners(JsonValue& config, std::string_view protocol);
+
+/// Gives every node half of a machine's memory, and every router a quarter. The rest is left for
+/// etcd and the operating system.
+void size_memory(JsonValue& config, std::uint64_t machine_bytes);
 
 /// Adds what `config` lacks of these: keys, required logins, the routers' certificate, and
 /// replication with three copies.

@@ -18,6 +18,7 @@
 #include "cli/setup/bundle.h"
 #include "cli/setup/etcd_member.h"
 #include "cli/setup/machine.h"
+#include "cli/setup/running_servers.h"
 #include "cli/setup/setup_files.h"
 #include "cli/terminal/exit_codes.h"
 #include "common/base/utf8.h"
@@ -26,6 +27,7 @@
 #include "common/config/config_values.h"
 #include "common/config/server_startup.h"
 #include "common/monitoring/cluster_health.h"
+#include "common/process/cgroup.h"
 #include "common/text/number_format.h"
 #include "common/zmq/cluster_protocol.h"
 #include "common/zmq/node_probe.h"
@@ -64,6 +66,13 @@ std::uint64_t server_descriptor_limit() {
   return lowest.value_or(own.rlim_max);
 }
 
+/// Returns the machine's memory, or the limit of the process's cgroup if that is lower.
+std::uint64_t usable_memory(const std::string& pid) {
+  const auto physical =
+      static_cast<std::uint64_t>(::sysconf(_SC_PHYS_PAGES) * ::sysconf(_SC_PAGESIZE));
+  return std::min(physical, cgroup_memory_limit("", pid).value_or(physical));
+}
+
 /// Returns the median time to write and sync 4 KiB in `directory`, or the reason why that fails.
 Result<Duration> sync_latency(const std::filesystem::path& directory) {
   std::string path = directory / ".doctor-XXXXXX";
@@ -89,16 +98,19 @@ Result<Duration> sync_latency(const std::filesystem::path& directory) {
 
 class Doctor {
  public:
-  Doctor(Console& console, std::string config_path)
-      : console_(console), path_(std::move(config_path)) {}
+  Doctor(Console& console, std::string config_path, Variables variables)
+      : console_(console), path_(std::move(config_path)), variables_(std::move(variables)) {}
 
   int run() {
     if (check_configuration()) {
+      check_restarts();
       check_files();
       check_ports();
       check_logins();
+      ask_etcd();
       check_peers();
       check_etcd();
+      check_memory();
       check_descriptors();
       for (const NodeConfig& node : config_.nodes) {
         if (is_on_this_machine(node.endpoint)) check_disk(node);
@@ -111,6 +123,10 @@ class Doctor {
 
  private:
   bool is_package() const { return path_ == installed_path(kConfigFile); }
+
+  bool has_bundle() const {
+    return may_exist(std::filesystem::path(path_).replace_filename(kMachineFile));
+  }
 
   void problem(std::string_view check, const std::string& text, const std::string& remedy = "") {
     ++total_;
@@ -184,10 +200,24 @@ class Doctor {
     };
     require("multi-user", "segue.target");
     if (may_exist("/etc/systemd/system/segue.target.wants/segue-server.service")) return;
+    std::error_code ignored;
+    if (!may_exist(installed_path(kInstalledBundle)) && config_.nodes.size() == 1 &&
+        (std::filesystem::is_empty("/etc/systemd/system/segue.target.wants", ignored) || ignored))
+      return require("segue", "segue-server.service");
     if (may_exist(installed_path(kEtcdFile))) require("segue", "segue-etcd.service");
     for (const std::string& id : members)
       require("segue",
               fmt::format("segue-{}@{}.service", config_.find_node(id) ? "node" : "router", id));
+  }
+
+  void check_restarts() {
+    if (const std::string pending = pending_restarts(path_, variables_); !pending.empty()) {
+      problem("restart", pending,
+              is_package()
+                  ? kRestartAdvice
+                  : "restart one process at a time; see docs/how-to/restart-and-upgrade.md");
+    }
+    finish("restart", "no running server needs one");
   }
 
   void check_files() {
@@ -235,14 +265,23 @@ class Doctor {
     std::vector<std::string> checked;
     const auto check_member = [&](const auto& member, const char* role) {
       if (!is_on_this_machine(member.endpoint)) return;
+      const std::size_t open_before = checked.size();
       for (const std::string& port : listen_ports(member)) {
         const Result<bool> listens = check_port(port, ::geteuid());
         if (!listens) problem("ports", listens.status().message());
         if (listens && *listens) checked.push_back(port);
-        if (!listens || *listens || port != port_of(member.listen)) continue;
-        problem("ports", fmt::format("{} {} does not listen on port {}", role, member.id, port),
-                "if it is running, it is waiting for etcd or for other nodes. Otherwise run `sudo "
-                "systemctl start segue.target`. `sudo journalctl -u 'segue-*'` shows the reason");
+        if (!listens || *listens) continue;
+        // segue-server does not open its node's metrics port.
+        const bool is_running_router =
+            checked.size() > open_before && config_.find_router(member.id);
+        if (!is_running_router && port != port_of(member.listen)) continue;
+        problem(
+            "ports", fmt::format("{} {} does not listen on port {}", role, member.id, port),
+            is_running_router
+                ? "restart it, because a reload opens no port"
+                : "if it is running, it is waiting for etcd or for other nodes. Otherwise run "
+                  "`sudo systemctl start segue.target`. `sudo journalctl -u 'segue-*'` shows the "
+                  "reason");
       }
     };
     for (const RouterConfig& router : config_.routers) check_member(router, "router");
@@ -270,6 +309,7 @@ class Doctor {
     };
     std::map<std::string, std::string> versions;  // by member
     std::map<std::string, v1::NodeState> states;  // of the nodes that answer
+    std::map<std::string, std::string> silent;    // why each of the others cannot be reached
     for (const NodeConfig& node : config_.nodes) {
       NodeLink::Options options{node.id, node.endpoint, {}};
       options.hello.set_protocol_version(kClusterProtocolVersion);
@@ -284,16 +324,18 @@ class Doctor {
         versions.insert(state.router_versions().begin(), state.router_versions().end());
         check_clock(node.id, state.wall_ms() - SystemClock().wall_ms());
       } else if (reply->status().code() == Code::kShardUnavailable) {
-        problem(
-            "peers", reply->status().message(),
-            "check that the node's service is running, and that firewalls let its port through");
+        silent[node.id] = reply->status().message();
       } else {
         problem("peers", reply->status().message(),
                 "give all machines the same cluster key and configuration");
       }
     }
+    std::set<std::string> routers;  // that are connected to some node
+    for (const auto& [id, state] : states)
+      routers.insert(state.routers().begin(), state.routers().end());
+    check_silent_nodes(silent, routers);
     if (!states.empty()) {
-      check_reports(states);
+      check_reports(states, routers);
       finish("clocks", "the nodes that answer have this machine's time");
     }
     finish("peers", "all nodes can be reached, and all routers are connected");
@@ -306,13 +348,42 @@ class Doctor {
     if (!versions.empty()) finish("versions", member_version());
   }
 
-  /// Passes on the nodes' own problems, and finds the routers and nodes that have no link.
-  void check_reports(const std::map<std::string, v1::NodeState>& states) {
-    std::set<std::string> routers;  // that are connected to some node
-    for (const auto& [id, state] : states)
-      routers.insert(state.routers().begin(), state.routers().end());
+  /// Reports the nodes that cannot be reached. If nothing else on a node's machine shows a sign of
+  /// life, reports that machine instead, and adds it to `dead_hosts_`.
+  void check_silent_nodes(const std::map<std::string, std::string>& silent,
+                          const std::set<std::string>& connected_routers) {
+    std::set<std::string> alive;
+    for (const NodeConfig& node : config_.nodes) {
+      if (!silent.contains(node.id) || is_on_this_machine(node.endpoint))
+        alive.insert(host_of(node.endpoint));
+    }
     for (const RouterConfig& router : config_.routers) {
-      if (routers.contains(router.id)) continue;
+      if (connected_routers.contains(router.id)) alive.insert(host_of(router.endpoint));
+    }
+    for (const auto& [url, response] : etcd_health_) {
+      if (response.status != 0) alive.insert(host_of(url));
+    }
+    for (const auto& [id, reason] : silent) {
+      const std::string host = host_of(config_.find_node(id)->endpoint);
+      if (alive.contains(host)) {
+        problem(
+            "peers", reason,
+            "check that the node's service is running, and that firewalls let its port through");
+      } else if (dead_hosts_.insert(host).second) {
+        problem("peers", fmt::format("machine {} is unreachable: {}", host, reason),
+                fmt::format("start it and its services, and check the firewalls. If it is lost, "
+                            "replace it; see docs/how-to/{}",
+                            has_bundle() ? "set-up-a-cluster.md#replace-a-machine"
+                                         : "respond-to-failures.md#a-disk-is-lost"));
+      }
+    }
+  }
+
+  /// Passes on the nodes' own problems, and finds the routers and nodes that have no link.
+  void check_reports(const std::map<std::string, v1::NodeState>& states,
+                     const std::set<std::string>& routers) {
+    for (const RouterConfig& router : config_.routers) {
+      if (routers.contains(router.id) || dead_hosts_.contains(host_of(router.endpoint))) continue;
       problem("peers", fmt::format("router {} is connected to no node", router.id),
               fmt::format("start or restart its service, segue-router@{}", router.id));
     }
@@ -348,15 +419,22 @@ class Doctor {
             "run an NTP client, such as systemd-timesyncd, on both machines");
   }
 
+  void ask_etcd() {
+    for (const std::string& url : config_.replication.etcd.endpoints) {
+      HttpOptions options = etcd_request(config_.replication.etcd);
+      if (url.starts_with("unix://")) options.socket_file = url.substr(std::strlen("unix://"));
+      etcd_health_[url] = HttpClient().send(
+          (options.socket_file.empty() ? url : "http://localhost") + "/health", options);
+    }
+  }
+
   void check_etcd() {
     const EtcdConfig& etcd = config_.replication.etcd;
     if (etcd.endpoints.empty()) return;
-    for (const std::string& url : etcd.endpoints) {
-      HttpOptions options = etcd_request(etcd);
-      if (url.starts_with("unix://")) options.socket_file = url.substr(std::strlen("unix://"));
-      const HttpResponse response = HttpClient().send(
-          (options.socket_file.empty() ? url : "http://localhost") + "/health", options);
-      if (response.status == 200) continue;
+    std::size_t healthy = 0;
+    for (const auto& [url, response] : etcd_health_) {
+      if (response.status == 200) ++healthy;
+      if (response.status == 200 || dead_hosts_.contains(host_of(url))) continue;
       const bool is_managed = etcd.certificate_file == installed_path(kMachineFile);
       problem(
           "etcd",
@@ -370,7 +448,54 @@ class Doctor {
               : "check that this member and most others are running, and that etcd accepts "
                 "the files under replication.etcd");
     }
-    finish("etcd", counted(etcd.endpoints.size(), "healthy member"));
+    if (healthy > 0) finish("etcd", counted(healthy, "healthy member"));
+  }
+
+  /// Compares the memory limits of this machine's members with the memory that they can get.
+  void check_memory() {
+    std::map<std::string, std::uint64_t> limits;  // by id, where segue-server's is empty
+    const auto add_own = [&](const auto& members) {
+      for (const auto& member : members) {
+        if (is_on_this_machine(member.endpoint)) limits[member.id] = member.memory_limit;
+      }
+    };
+    add_own(config_.routers);
+    add_own(config_.nodes);
+    std::uint64_t total = 0;
+    for (const auto& [id, limit] : limits) {
+      if (limit == kAutoMemoryLimit) return finish("memory", "memory_limit follows the cgroup's");
+      total += limit;
+    }
+    if (total == 0) return;
+    limits[""] = total;
+    // This command's cgroup may differ from those of the servers.
+    std::uint64_t machine = usable_memory("self");
+    const std::vector<RunningServer> servers = running_servers(path_);
+    for (const RunningServer& server : servers)
+      machine = std::max(machine, usable_memory(server.pid));
+    bool is_confined = false;
+    for (const auto& [pid, record] : servers) {
+      const std::uint64_t usable = usable_memory(pid);
+      if (usable >= machine) continue;
+      is_confined = true;
+      if (limits[record.id] <= usable) continue;
+      problem("memory",
+              fmt::format("process {} may use {}, but its cgroup allows {}", pid,
+                          human_bytes(limits[record.id]), human_bytes(usable)),
+              "raise the cgroup's limit, such as the service's MemoryMax, or lower memory_limit");
+    }
+    const std::string text = fmt::format("the servers may use {}, and this machine has {}",
+                                         human_bytes(total), human_bytes(machine));
+    const std::string remedy =
+        has_bundle()
+            ? fmt::format("run `segue cluster init --memory {}GiB`, and install the bundles",
+                          std::max<std::uint64_t>(1, (machine + (512 << 20)) >> 30))
+            : "change memory_limit; see docs/how-to/manage-disk-and-memory.md#size-memory";
+    // The machine may have other work, so unused memory is only a warning.
+    if (total < machine / 4 && !is_confined)
+      return print_finding("WARNING", "memory", text, remedy);
+    if (total > machine) problem("memory", text + ", so the kernel may kill them", remedy);
+    finish("memory", text);
   }
 
   void check_descriptors() {
@@ -427,7 +552,10 @@ class Doctor {
 
   Console& console_;
   const std::string path_;
+  const Variables variables_;  // that the package's services get at their next start
   ClusterConfig config_;
+  std::map<std::string, HttpResponse> etcd_health_;  // by URL
+  std::set<std::string> dead_hosts_;
   bool has_router_ = false;
   std::optional<CurveKeys> cluster_keys_;             // unset if the configuration cannot be used
   std::map<std::string_view, std::size_t> problems_;  // of each check that has not finished
@@ -437,6 +565,8 @@ class Doctor {
 }  // namespace
 
 int run_doctor(Console& console, const std::optional<std::string>& config_path) {
+  // The services' user may be unable to read these.
+  const Variables variables = config_path ? Variables() : service_variables();
   if (!config_path) {
     const Result<ServiceUser> user = enter_service_environment();
     if (!user) return fail(console, user.status().message() + ", or use --config", kExitUsage);
@@ -445,7 +575,7 @@ int run_doctor(Console& console, const std::optional<std::string>& config_path) 
       return fail(console, fmt::format("cannot become the user segue: {}", std::strerror(errno)),
                   kExitRefused);
   }
-  return Doctor(console, config_path.value_or(installed_path(kConfigFile))).run();
+  return Doctor(console, config_path.value_or(installed_path(kConfigFile)), variables).run();
 }
 
 }  // namespace segue::cli

@@ -184,6 +184,7 @@ ETCD_DATA_DIR={directory}/data
 ETCD_INITIAL_CLUSTER={members}
 ETCD_INITIAL_CLUSTER_TOKEN={cluster}
 ETCD_AUTO_COMPACTION_RETENTION=1h
+# For etcd, 0.0.0.0 includes IPv6 where it is available.
 ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:{client_port}
 ETCD_ADVERTISE_CLIENT_URLS={client_url}
 ETCD_CLIENT_CERT_AUTH=true
@@ -201,6 +202,9 @@ ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true
 # At the default level, etcd 3.4 logs a warning for every request of a node.
 ETCD_LOGGER=zap
 ETCD_LOG_LEVEL=error
+# etcd would send its own traffic to a proxy in its environment.
+NO_PROXY=*
+no_proxy=*
 )",
       fmt::arg("name", node.id), fmt::arg("directory", kEtcdDirectory),
       fmt::arg("members", fmt::format("{}", fmt::join(members, ","))),
@@ -239,7 +243,7 @@ Status start_etcd_member(Console& console, const ClusterConfig& config, const Bu
     console.write(fmt::format(
         "No other etcd member answers, which is normal until two machines of a new cluster run.\n"
         "If the cluster has run before, start its other machines, open the ports {} and {}\n"
-        "between them, and repeat this command. Two empty machines would form a new cluster.\n",
+        "between them, and repeat this command before you install another machine.\n",
         kEtcdClientPort, kEtcdPeerPort));
     return systemctl({"start", "segue-etcd"});
   }

@@ -11,6 +11,7 @@
 #include "cli/setup/bundle.h"
 #include "cli/setup/etcd_member.h"
 #include "cli/setup/machine.h"
+#include "cli/setup/running_servers.h"
 #include "cli/setup/setup_files.h"
 #include "cli/terminal/exit_codes.h"
 #include "client/operator_calls.h"
@@ -94,7 +95,14 @@ class Installer {
       for (const std::string& path : obsolete_) SEGUE_RETURN_IF_ERROR(set_aside(path));
     }
     SEGUE_RETURN_IF_ERROR(write_files());
-    return start_services();
+    SEGUE_RETURN_IF_ERROR(start_services());
+    const Variables variables = service_variables();
+    const AsServiceUser owner(user_);
+    const std::string pending = pending_restarts(installed_path(kConfigFile), variables);
+    if (!pending.empty())
+      console_.write(fmt::format("\n{}.\nOnce every machine has its bundle, {}\n",
+                                 printable(pending), kRestartAdvice));
+    return {};
   }
 
  private:
@@ -198,11 +206,7 @@ class Installer {
       const Result<std::string> old = read_setup_file(path);
       // An unchanged file is written too, which restores its owner and mode.
       SEGUE_RETURN_IF_ERROR(replace_file(path, content, mode_of(name), user_.gid));
-      if (!old || *old == content) continue;
-      console_.write(fmt::format(
-          "Updated {}.{}\n", path,
-          name == kConfigFile ? " The log shows config_needs_restart if a setting needs a restart."
-                              : ""));
+      if (old && *old != content) console_.write(fmt::format("Updated {}.\n", path));
     }
     return replace_file(installed_path(kInstalledBundle), bundle_.serialize());
   }

@@ -20,19 +20,6 @@ namespace segue::cli {
 
 namespace {
 
-/// Sets the variables of a systemd EnvironmentFile, of which it reads the lines NAME=VALUE.
-void load_environment(const std::string& path) {
-  std::ifstream file(path);
-  for (std::string line; std::getline(file, line);) {
-    const std::size_t equals = line.find('=');
-    if (line.starts_with('#') || equals == std::string::npos) continue;
-    std::string value = line.substr(equals + 1);
-    if (value.starts_with('"') || value.starts_with('\''))
-      value = value.substr(1, value.size() - 2);
-    ::setenv(line.substr(0, equals).c_str(), value.c_str(), 1);
-  }
-}
-
 std::vector<std::string> tcp_ports(const std::vector<std::string>& addresses) {
   std::vector<std::string> ports;
   for (const std::string& address : addresses) {
@@ -44,6 +31,26 @@ std::vector<std::string> tcp_ports(const std::vector<std::string>& addresses) {
 
 }  // namespace
 
+Variables read_variables(const std::string& path) {
+  Variables variables;
+  std::ifstream file(path);
+  for (std::string line; std::getline(file, line);) {
+    const std::size_t equals = line.find('=');
+    if (line.starts_with('#') || equals == std::string::npos) continue;
+    std::string value = line.substr(equals + 1);
+    if (value.starts_with('"') || value.starts_with('\''))
+      value = value.substr(1, value.size() - 2);
+    variables[line.substr(0, equals)] = value;
+  }
+  return variables;
+}
+
+Variables service_variables() {
+  Variables variables = read_variables("/etc/default/segue");
+  variables.merge(read_variables(installed_path(kEnvironmentFile)));
+  return variables;
+}
+
 Result<ServiceUser> enter_service_environment() {
   if (::geteuid() != 0) return Status(Code::kAccessRefused, "run this command with sudo");
   const passwd* const account = ::getpwnam("segue");
@@ -51,8 +58,7 @@ Result<ServiceUser> enter_service_environment() {
     return Status(Code::kPreconditionFailed,
                   "the user segue or /var/lib/segue is missing; install Segue's Debian package");
   }
-  load_environment(installed_path(kEnvironmentFile));
-  load_environment("/etc/default/segue");
+  for (const auto& [name, value] : service_variables()) ::setenv(name.c_str(), value.c_str(), 1);
   return ServiceUser{account->pw_uid, account->pw_gid};
 }
 

@@ -4,6 +4,7 @@
 
 #include <sys/types.h>
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,12 @@ inline constexpr const char* kInstalledBundle = "installed.bundle";
 inline std::string installed_path(const std::string& name) {
   return kConfigDirectory + ("/" + name);
 }
+
+using Variables = std::map<std::string, std::string>;
+/// Returns the variables of a systemd EnvironmentFile, of which it reads the lines NAME=VALUE.
+Variables read_variables(const std::string& path);
+/// Returns the environment variables that the package's files give to routers and nodes.
+Variables service_variables();
 
 struct ServiceUser {
   uid_t uid;

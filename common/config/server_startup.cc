@@ -97,6 +97,11 @@ Status check_server_arguments(ServerRole role, const ServerArguments& arguments)
                   arguments.log_level));
 }
 
+void use_default_cluster_key(SecurityConfig& security, const EnvironmentLookup& environment) {
+  const std::string key = environment("SEGUE_CLUSTER_KEY_FILE").value_or("");
+  if (security.cluster_key_files.empty() && !key.empty()) security.cluster_key_files = {key};
+}
+
 Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments& arguments) {
   Result<ClusterConfig> config = arguments.config.empty()
                                      ? default_config(arguments)
@@ -104,10 +109,7 @@ Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments&
   if (!config) return config;
   const bool runs_both = role == ServerRole::kRouterAndNode;
   if (runs_both) SEGUE_RETURN_IF_ERROR(check_single_process(*config, arguments.config));
-  // The Debian package provides a key in this way, because it may not edit the operator's file.
-  const std::string default_key = process_environment()("SEGUE_CLUSTER_KEY_FILE").value_or("");
-  if (config->security.cluster_key_files.empty() && !default_key.empty())
-    config->security.cluster_key_files = {default_key};
+  use_default_cluster_key(config->security, process_environment());
   if (const Status closed = check_exposure(*config); !closed) {
     return Status(closed.code(), fmt::format("{}: {}", arguments.config, closed.message()));
   }

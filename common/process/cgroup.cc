@@ -7,11 +7,11 @@
 
 namespace segue {
 
-std::optional<std::uint64_t> cgroup_memory_limit(const std::string& root) {
+std::optional<std::uint64_t> cgroup_memory_limit(const std::string& root, const std::string& pid) {
   // Without a limit, cgroup v1 reports almost 2^63 and cgroup v2 reports "max".
   constexpr std::uint64_t kNoCgroupLimit = 1ull << 62;
   std::uint64_t lowest = kNoCgroupLimit;
-  std::ifstream groups(root + "/proc/self/cgroup");
+  std::ifstream groups(root + "/proc/" + pid + "/cgroup");
   for (std::string line; std::getline(groups, line);) {
     const bool unified = line.starts_with("0::/");
     if (!unified && line.find(":memory:/") == std::string::npos) continue;

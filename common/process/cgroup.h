@@ -6,8 +6,9 @@
 
 namespace segue {
 
-/// Returns the lowest memory limit of this process's cgroup (v1 or v2) and its ancestors, or
+/// Returns the lowest memory limit of a process's cgroup (v1 or v2) and its ancestors, or
 /// nullopt if there is none. `root` is the directory that contains proc and sys.
-std::optional<std::uint64_t> cgroup_memory_limit(const std::string& root = "");
+std::optional<std::uint64_t> cgroup_memory_limit(const std::string& root = "",
+                                                 const std::string& pid = "self");
 
 }  // namespace segue

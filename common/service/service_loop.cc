@@ -3,6 +3,8 @@
 #include <chrono>
 #include <functional>
 
+#include "common/config/startup_record.h"
+
 namespace segue {
 namespace {
 
@@ -30,6 +32,7 @@ ServiceLoop::ServiceLoop(ServerRole role, const ServerArguments& arguments, Clus
     : process_(describe(role, arguments.id, config)),
       log_(make_server_logger(config, arguments, system_clock_)),
       reloader_(role, arguments, config, log_) {
+  StartupRecord::publish(arguments, config);
   configure_allocator(process_.memory_limit);
   poller_.add_fd(mailbox_.fd());
   if (!process_.metrics_listen.empty())

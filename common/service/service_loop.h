@@ -25,7 +25,7 @@ class ServiceLoop {
   /// that no other thread exists yet. The references must outlive the loop.
   ServiceLoop(ServerRole role, const ServerArguments& arguments, ClusterConfig& config);
 
-  /// Starts to serve metrics and probes, if configured. Returns INVALID_CONFIG on failure.
+  /// Starts to serve metrics and probes, if configured. Fails like tcp::Server::listen().
   Status listen() { return exporter_.listen(tcp_, process_.metrics_listen, log_); }
   /// Sets why the process is not ready yet, for the time before run().
   void on_starting(const std::string& reason) { exporter_.on_starting(reason); }

@@ -51,6 +51,9 @@ follow() {
   quietly on "${3:-desk}" "$commands"
 }
 
+# roll HEADING N: runs a block of the guide that waits with the guide's function.
+roll() { quietly on desk "$(block $guide 'Restart the machines' 1; block $guide "$1" "$2")"; }
+
 # boot HOST...: starts empty machines. Each name keeps its IP and MAC addresses, which the others have cached.
 boot() {
   local host number names=()
@@ -93,6 +96,20 @@ process_ids() { for host in mq1 mq2 mq3; do on $host "systemctl show --value -p 
 served_certificate() { on desk "openssl s_client -connect $1 </dev/null 2>/dev/null | openssl x509 -noout -serial"; }
 # is_renewed ADDRESS OLD_SERIALS
 is_renewed() { [[ $(served_certificate "$1") == serial=* && $2 != *$(served_certificate "$1")* ]]; }
+
+# Gives the operator's computer packages of version 1.0.1, in which segue-node and cluster.yaml have changed.
+make_next_version() {
+  local package root=$work/next
+  for package in "$work"/*.deb; do
+    rm -rf "$root"
+    dpkg-deb --raw-extract "$package" "$root"
+    sed -i "s/$(dpkg-deb --field "$package" Version)/9:1.0.1/" "$root/DEBIAN/control"
+    for file in "$root"/{usr/bin/segue-node,etc/segue/cluster.yaml}; do [ ! -e "$file" ] || echo >>"$file"; done
+    quietly dpkg-deb -Znone --build "$root" "$work/next.package"
+    quietly podman cp "$work/next.package" \
+      "$network-desk:/home/operator/$(dpkg-deb --field "$package" Package)_1.0.1_all.deb"
+  done
+}
 
 create_cluster() {
   destroy "${hosts[@]:1}"
@@ -147,12 +164,41 @@ part_new() {
   serials=$(served_certificate mq1:5671; served_certificate mq2:7379)
   on desk 'echo "logging: {level: warn}" >>segue-cluster/cluster.yaml'
   follow 'Change a setting' 1
+  if grep 'needs a restart' "$work/quiet.log"; then fail "the log level needs no restart"; fi
   quietly on mq3 'sudo grep "level: warn" /etc/segue/cluster.yaml'
   follow 'Renew the certificates' 1
+  if grep 'needs a restart' "$work/quiet.log"; then fail "new certificates need no restart"; fi
   for address in mq1:5671 mq2:7379; do eventually is_renewed $address "$serials"; done
   [ "$(process_ids)" = "$before" ] || fail "a process was restarted"
-  say "restarting the machines in turn"
-  follow 'Change a setting' 2
+  stop_publishing
+
+  start_publishing
+  say "preparing for a load balancer, and restarting the machines in turn"
+  quietly on desk "$(block $guide 'Add a load balancer' 1 | sed "s/10.0.8.4/$subnet.10/")"
+  follow 'Change a setting' 1
+  grep -q '^r3 needs a restart for routers..\.metrics_listen\.$' "$work/quiet.log" || fail "install names no restart"
+  expect_refusal 'r1 needs a restart' on mq1 'sudo segue doctor'
+  roll 'Restart the machines' 2
+  stop_publishing
+  expect_output '^ok  *restart' on mq1 'sudo segue doctor || true'
+  follow 'Add a load balancer' 2
+  amqp=(--url "amqp://$login@desk")
+  expect_amqp_round_trip podman exec "$network-mq1"
+  expect_output '<html' on mq1 'curl -fsSk -H "Host: localhost" https://desk:15671/'
+  # shellcheck disable=SC2016
+  expect_output '^3$' on desk 'sleep 3; echo show stat | sudo socat - /run/haproxy/admin.sock | grep -c ",UP,.*,L7OK,"'
+
+  say "upgrading"
+  make_next_version
+  start_publishing
+  quietly on desk 'scp segue*_1.0.1_all.deb mq1:
+    ssh mq1 sudo apt-get install -y -o Dpkg::Options::=--force-confold ./segue*_1.0.1_all.deb'
+  expect_refusal 'n1 needs a restart for the installed version$' on mq1 'sudo segue doctor'
+  roll Upgrade 1
+  for host in mq1 mq2 mq3; do
+    expect_output '^ok  *restart' on $host 'dpkg-query --show segue | grep 9:1.0.1 && { sudo segue doctor || true; }'
+  done
+  on desk 'rm segue*_1.0.1_all.deb'
   stop_publishing
 
   say "backing up and restoring"
@@ -179,6 +225,11 @@ part_new() {
   say "replacing a machine at the same address, and one at another"
   start_publishing
   destroy mq2
+  eventually on mq1 'sudo segue doctor | grep -v ^ok | tee /dev/stderr | tr -d "\n" |
+    grep "machine mq2 is unreachable.*#replace-a-machine.*1 problem"'
+  amqp=(--url "amqp://$login@desk")
+  eventually on desk 'segue queue declare after-failover'
+  expect_amqp_round_trip podman exec "$network-mq1"
   prepare mq2
   follow 'Replace a machine' 1
   on desk 'cp segue-cluster/mq3.bundle old.bundle'
@@ -253,12 +304,12 @@ part_disaster() {
 scripts/deps.sh --quiet package
 prepare_podman
 say "building the package and the machines' image"
-package=$(deploy/debian/build.sh "$bin" "$work")
+deploy/debian/build.sh "$bin" "$work" >/dev/null
 # The machines cannot reach the outside, so download the packages now, without installing them.
 derive_image localhost/segue-test-machine \
   'RUN rm -f /usr/sbin/policy-rc.d /etc/apt/apt.conf.d/docker-clean' \
-  'RUN apt-get update && apt-get install -y --no-install-recommends systemd dbus curl amqp-tools openssl ssh sudo' \
-  "RUN apt-get satisfy -y --download-only '$(dpkg-deb --field "$package" Depends), etcd-server'" \
+  "$(apt_install systemd dbus curl amqp-tools openssl socat ssh sudo)" \
+  "RUN apt-get satisfy -y --download-only '$(dependencies "$work"), etcd-server, haproxy'" \
   'RUN useradd -m -s /bin/bash -N operator && echo "operator ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/operator' \
   'RUN echo "StrictHostKeyChecking no\nUserKnownHostsFile /dev/null\nLogLevel error" >/etc/ssh/ssh_config.d/test.conf' \
   'RUN runuser operator -c "ssh-keygen -q -t ed25519 -N \"\" -f ~/.ssh/id_ed25519; cp ~/.ssh/*.pub ~/.ssh/authorized_keys"'
@@ -267,7 +318,7 @@ subnet=$(podman network inspect "$network" --format '{{(index .Subnets 0).Subnet
 subnet=${subnet%.*}
 
 boot desk
-quietly podman cp "$package" "$network-desk:/home/operator"
-quietly on desk 'sudo apt-get install -y ./segue_*.deb && sudo systemctl disable --now segue.target'
+for package in "$work"/*.deb; do quietly podman cp "$package" "$network-desk:/home/operator"; done
+quietly on desk 'sudo apt-get install -y ./segue-cli_*.deb'
 for part in "${parts[@]}"; do "part_$part"; done
 say "cluster: all checks passed"

@@ -7,6 +7,8 @@ import json
 import os
 import re
 import shlex
+import shutil
+import signal
 import subprocess
 from pathlib import Path
 
@@ -137,7 +139,7 @@ def test_converts_a_brokers_settings_and_files(directory, tmp_path):
     assert (files / "router.key.pub").read_text() == (tmp_path / "old/clients-trust.key.pub").read_text()
     assert (files / "shop.key").read_text() == (tmp_path / "old/shop.key").read_text()
     config = (files / "cluster.yaml").read_text()
-    for setting in "cluster: local", "shards: 8", '"0.0.0.0:5672"', '"127.0.0.1:15692"', 'memory_limit: "1GiB"':
+    for setting in "cluster: local", "shards: 8", '"[::]:5672"', '"127.0.0.1:15692"', 'memory_limit: "1GiB"':
         assert setting in config
     login = json.loads((files / "cli.json").read_text())
     assert (login["user"], login["password"], login["routers"][0]) == ("boss", "secret", "tcp://b:5680")
@@ -149,8 +151,8 @@ def test_a_converted_broker_keeps_its_optional_listeners_and_gains_those_with_tl
                                        .replace("# web_mqtt_listen: 127.0.0.1:15675", 'web_mqtt_listen: ""'))
     directory.init("a", "b", "c", "--from", "old.yaml")
     config = (directory.unpack("c") / "cluster.yaml").read_text()
-    assert config.count('"0.0.0.0:1883"') == config.count('"0.0.0.0:8883"') == 3 and ":15676" not in config
-    assert config.count('"0.0.0.0:15674"') == config.count('"0.0.0.0:15673"') == 3 and ":61614" not in config
+    assert config.count('"[::]:1883"') == config.count('"[::]:8883"') == 3 and ":15676" not in config
+    assert config.count('"[::]:15674"') == config.count('"[::]:15673"') == 3 and ":61614" not in config
 
 
 PORTS = {"mqtt": {"mqtt": 1883, "mqtts": 8883, "web_mqtt": 15675, "web_mqtts": 15676},
@@ -158,7 +160,7 @@ PORTS = {"mqtt": {"mqtt": 1883, "mqtts": 8883, "web_mqtt": 15675, "web_mqtts": 1
 
 
 def on_all_interfaces(protocol):
-    return {name: f"0.0.0.0:{port}" for name, port in PORTS[protocol].items()}
+    return {name: f"[::]:{port}" for name, port in PORTS[protocol].items()}
 
 
 @pytest.mark.parametrize("protocol, other, host, machines", [
@@ -204,6 +206,28 @@ def test_the_flag_does_not_expose_an_anonymous_user(directory, tmp_path, protoco
     before = directory.contents()
     assert "anonymous_user" in directory.init(f"--{protocol}", status=64)
     assert directory.contents() == before
+
+
+def test_one_option_sizes_the_memory_of_a_new_or_an_existing_cluster(directory):
+    def limits():
+        config = yaml.safe_load((directory.unpack("c") / "cluster.yaml").read_text())
+        return [[member["memory_limit"] for member in config[role]] for role in ("nodes", "routers")]
+
+    directory.init("a", "b", "c", "--memory", "16GiB")
+    directory.init("d")
+    assert limits() == [["8GiB"] * 4, ["4GiB"] * 4]
+    assert "cluster apply" not in directory.init("--memory", "1GiB")
+    assert limits() == [["512MiB"] * 4, ["256MiB"] * 4]
+    directory.init("--memory", "16", status=64)
+
+
+def test_the_guide_waits_for_ten_healthy_seconds_without_interruption():
+    page = (SOURCE / "docs/how-to/set-up-a-cluster.md").read_text()
+    function = re.search(r"^wait_until_healthy\(\).*?^}", page, re.S | re.M)[0]
+    script = f"""now=0; sleep() {{ now=$((now + $1)); }}; segue() {{ [ $now != 0 ] && [ $now != 8 ]; }}
+        {function}
+        wait_until_healthy mq1; echo $now"""
+    assert int(subprocess.check_output(["sh", "-ec", script])) >= 9 + 10
 
 
 def test_the_services_get_only_the_hash_of_the_administrators_password(directory, make_cluster):
@@ -330,6 +354,29 @@ for ahead in range(120):
     assert machine("ls /var/lib/of-root") == ""
 
 
+def test_doctor_reports_one_problem_for_each_dead_machine(machine, directory):
+    directory.init("10.9.0.1", "10.9.0.2", "10.9.0.3")
+    output = machine(f"segue doctor --config {directory.unpack('10.9.0.1')}/cluster.yaml", status=1)
+    for host in "10.9.0.2", "10.9.0.3":
+        [problem] = re.findall(f"^PROBLEM.*{host}.*\n.*", output, re.M)
+        assert f"machine {host} is unreachable" in problem and "#replace-a-machine" in problem
+
+
+def test_doctor_compares_the_configured_memory_with_the_cgroups_limit(machine, directory):
+    def finding(size):
+        directory.init("10.9.0.1", "10.9.0.2", "10.9.0.3", "--memory", size)
+        output = machine(f"segue doctor --config {directory.unpack('10.9.0.1')}/cluster.yaml", status=1)
+        return re.search(r"^\w+ +memory .*\n.*", output, re.M)[0]
+
+    if os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGESIZE") < 4 << 30:
+        pytest.skip("needs 4 GiB of memory")
+    machine("mount -t tmpfs tmpfs /sys/fs/cgroup && cd /sys/fs/cgroup && mkdir memory && "
+            f"echo {4 << 30} | tee memory.max memory/memory.limit_in_bytes")
+    assert finding("4GiB").startswith("ok")
+    assert re.match(r"WARNING.*\n.*--memory 4GiB", finding("1GiB"))
+    assert re.match(r"PROBLEM.*\n.*--memory 4GiB", finding("8GiB"))
+
+
 # The machine's disk and limits must not count as problems.
 TOLERANT = {"limits": {"max_sessions": 100}, "storage": {"checkpoint_wal_bytes": "4MiB"},
             "replication": {"slow_threshold": "1m"}}
@@ -363,6 +410,11 @@ def test_doctor_names_each_problem_of_a_machine(make_cluster, tmp_path):
         return found
 
     assert "same cluster key" in problems_with("security", "cluster_key_file", str(tmp_path / "other.key"))["peers"]
+    cluster.config["routers"][0]["stomp_listen"] = "127.0.0.1:1"
+    cluster.write_config()
+    found = problems_of(cluster)
+    assert "does not listen on port 1\n" in found["ports"] and "r1 needs a restart" in found["restart"]
+    del cluster.config["routers"][0]["stomp_listen"]
     assert "copy the file" in problems_with("security", "cluster_key_file", "missing.key")["files"]
     assert "enlarge the volume" in problems_with("storage", "free_disk_limit", "16TiB")["free space"]
     assert "expected" in problems_with("storage", "direct_io", "maybe")["configuration"]
@@ -382,6 +434,48 @@ def test_doctor_names_each_problem_of_a_machine(make_cluster, tmp_path):
     found = problems_of(cluster)
     assert "chmod o-r" in found["files"] and "n2 does not listen" in found["ports"]
     assert "node n2" in found["peers"] and cluster.etcd.url in found["etcd"]
+
+
+def test_doctor_reports_a_restart_only_while_one_is_needed(tmp_path, request):
+    config, program = tmp_path / "cluster.yaml", tmp_path / "segue-server"
+    shutil.copy(BIN / "segue-server", program)
+    (tmp_path / "shop.yaml").write_text("queues: []\n")
+    original = {"routers": [{"id": "r1", "endpoint": f"ipc://{tmp_path}/r1.sock", "memory_limit": "256MiB"}],
+                "nodes": [{"id": "n1", "endpoint": f"ipc://{tmp_path}/n1.sock", "memory_limit": "${SIZE:-256MiB}"}],
+                "storage": {"data_dir": str(tmp_path)}, "definitions": "shop.yaml", "cluster": "shop"}
+
+    def pending(**changes):
+        config.write_text(yaml.safe_dump(original | changes))
+        output = subprocess.run([BIN / "segue", "doctor", "--config", config], capture_output=True, text=True).stdout
+        return "".join(re.findall(r"^PROBLEM +restart +segue-server needs a restart for (.*)", output, re.M))
+
+    def start():
+        server = subprocess.Popen([program, "--config", config.name], cwd=tmp_path, env={"SIZE": "300MiB"})
+        request.addfinalizer(lambda: (server.kill(), server.wait()))
+        eventually(lambda: subprocess.run([BIN / "segue", "-r", f"ipc://{tmp_path}/r1.sock", "status"]).returncode == 0)
+        return server
+
+    assert pending() == ""
+    server = start()
+    assert pending() == ""
+    assert pending(logging={"level": "warn"}, limits={"max_message_bytes": "1MiB"}, memory_limit="1GiB") == ""
+    assert pending(routers=[original["routers"][0] | {"stomp_listen": "127.0.0.1:0"}]) == "routers[].stomp_listen"
+    assert pending(logging={"format": "json"}) == "logging.format"
+    server.send_signal(signal.SIGHUP)
+    assert pending(logging={"format": "json"}) == "logging.format"
+    assert pending() == ""
+
+    program.unlink()
+    shutil.copy(BIN / "segue-server", program)
+    assert pending() == ""
+    with program.open("ab") as file:
+        file.write(b"newer")
+    (tmp_path / "shop.yaml").write_text("exchanges: []\n")
+    assert pending() == "definitions, the installed version"
+    server.terminate()
+    server.wait()
+    start()
+    assert pending() == ""
 
 
 def test_status_warns_before_a_certificate_expires(make_cluster, tmp_path):
