@@ -33,7 +33,7 @@ class ClusterInit final : public Command {
          "use an existing etcd; FILE has the settings that belong under replication.etcd"});
     options.size(
         init_.memory,
-        {"memory", 0, "SIZE", "the memory of each machine (default for a new cluster: 2GiB)"},
+        {"memory", 0, "SIZE", "each machine's memory, at least 1GiB (for a new cluster: 2GiB)"},
         1ull << 30, 16ull << 40);
     options.flag(init_.mqtt, {"mqtt", 0, "", "also serve MQTT, over TCP, TLS and WebSocket"});
     options.flag(init_.stomp, {"stomp", 0, "", "also serve STOMP, over TCP, TLS and WebSocket"});

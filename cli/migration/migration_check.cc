@@ -87,6 +87,7 @@ class Checker {
     for (const auto& [key, state] : source_.queues) {
       if (is_temporary(state) && !is_mqtt_session_queue(key.second)) check_temporary(key, state);
     }
+    check_retry_permissions();
     check_exclusive_queues();
     check_unselected();
     if (to_rabbitmq_) check_going_back();
@@ -174,23 +175,49 @@ class Checker {
   }
 
   void check_temporary(const Definitions::Key& key, const QueueState& state) {
+    const auto queue = selected_.queues.find(key);
+    const bool is_named = !state.exclusive && !has_generated_name(key.second);
+    if (is_named && queue == selected_.queues.end()) return;
+    std::string loses_jobs =
+        "is deleted with its backlog when its last consumer leaves, and new jobs are lost until "
+        "--follow has declared it again; pause its publishers while its consumers switch";
+    // Bindings do not show that the queue is a subscriber's, because work queues have them too.
+    if (is_named && queue->second.durable()) return at_risk(key, std::move(loses_jobs));
     if (!bindings_[key].empty()) {
       return differs(queue_label(key),
                      "is a subscriber's exclusive or auto-delete queue; a subscriber that moves "
-                     "misses the events until --follow has mirrored its bindings");
+                     "loses its backlog, and misses the events until --follow has mirrored its "
+                     "bindings");
     }
-    if (state.exclusive || has_generated_name(key.second)) {
-      return differs(queue_label(key),
-                     "may receive replies, which do not cross between the brokers; switch its "
-                     "consumer and its publishers together");
+    if (is_named) return differs(queue_label(key), std::move(loses_jobs));
+    differs(queue_label(key),
+            "may receive replies, which do not cross between the brokers; switch its consumer and "
+            "its publishers together");
+  }
+
+  /// Names the users who could not publish a retry to the exchange of a message that has moved to
+  /// RabbitMQ.
+  void check_retry_permissions() {
+    for (const auto& [key, permission] : rabbitmq_.topology.permissions) {
+      if (Pattern::matches_everything(permission.write())) continue;
+      const Result<Pattern> read = Pattern::compile(permission.read());
+      const Result<Pattern> write = Pattern::compile(permission.write());
+      if (!read || !write || permission.read().empty() || permission.write().empty()) continue;
+      using enum Pattern::Match;
+      for (const v1::BindingDefinition& binding : selected_.bindings) {
+        if (binding.vhost() != permission.vhost() || binding.queue().empty() ||
+            is_mqtt_session_queue(binding.queue()) || write->match(binding.exchange()) != kYes ||
+            read->match(binding.queue()) != kYes)
+          continue;
+        const std::string exchange = private_exchange_name(binding.queue(), binding.exchange());
+        if (write->match(exchange) == kYes) continue;
+        differs(fmt::format("user {}", in_quotes(permission.user())),
+                fmt::format("may not write to exchanges such as {} on RabbitMQ; grant that if it "
+                            "publishes retries to a message's own exchange, as Celery does",
+                            in_quotes(exchange)));
+        break;
+      }
     }
-    const auto queue = selected_.queues.find(key);
-    if (queue == selected_.queues.end()) return;
-    std::string text =
-        "is deleted with its backlog when its last consumer leaves, and new jobs are lost until "
-        "--follow has declared it again; pause its publishers while its consumers switch";
-    if (queue->second.durable()) return at_risk(key, std::move(text));
-    differs(queue_label(key), std::move(text));
   }
 
   /// A private exchange cannot be bound to another connection's exclusive queue.

@@ -75,8 +75,14 @@ class Planner {
   /// Returns true if the queue's whole backlog must follow. It must not while another run takes
   /// messages from the destination, or two runs would pass them back and forth.
   bool has_moved(const Definitions::Key& target) const {
-    return matches_any(settings_.moved_patterns, target.second) &&
-           destination_.state(target).migration_tags.empty();
+    const std::vector<std::string>& patterns = settings_.moved_patterns;
+    if (!matches_any(patterns, target.second) || !destination_.state(target).migration_tags.empty())
+      return false;
+    // A move would restart the delay of a retry queue's messages, so a wildcard does not select
+    // one.
+    const v1::QueueDefinition queue = source_settings_.queue(target);
+    const bool may_delay = value_of(queue, kMessageTtl) && value_of(queue, kDeadLetterExchange);
+    return !may_delay || std::ranges::count(patterns, target.second) > 0;
   }
 
   ShovelRoute queue_route(const Definitions::Key& key, const Definitions::Key& target) const {

@@ -107,11 +107,15 @@ void plan_placeholders(const BrokerView& source, const BrokerView& destination,
   for (const auto& [key, queue] : destination.document.definitions.queues) {
     // Requiring a consumer keeps the other direction from answering with a placeholder of its own.
     if (!queue.auto_delete() || destination.state(key).consumers == 0 ||
-        source.queues.contains(key) || !source.topology.vhosts.contains(key.first) ||
-        has_generated_name(key.second) || is_mqtt_session_queue(key.second))
+        !source.topology.vhosts.contains(key.first) || has_generated_name(key.second) ||
+        is_mqtt_session_queue(key.second))
       continue;
-    plan.to_create.queues[key] = queue;
-    plan.next.placeholders[key] = now;
+    // An unused auto-delete queue at the source may be the placeholder of an earlier run.
+    const QueueState& state = source.state(key);
+    const bool is_missing = !source.queues.contains(key);
+    if (is_missing) plan.to_create.queues[key] = queue;
+    if (is_missing || (state.auto_delete && !state.exclusive && state.consumers == 0))
+      plan.next.placeholders[key] = now;
   }
 }
 

@@ -26,7 +26,7 @@ struct Collectors {
   std::map<Definitions::Key, std::string> mirrors;
   /// Like `mirrors`, for subscribers that have left. The next plan deletes these mirrors.
   std::map<Definitions::Key, std::string> unused_mirrors;
-  /// The placeholders that this run has created, and when the destination last had each queue.
+  /// The placeholders that this run has created or found, and when the destination last had each.
   std::map<Definitions::Key, TimePoint> placeholders;
 };
 

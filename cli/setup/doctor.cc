@@ -286,7 +286,8 @@ class Doctor {
     };
     for (const RouterConfig& router : config_.routers) check_member(router, "router");
     for (const NodeConfig& node : config_.nodes) check_member(node, "node");
-    finish("ports", fmt::format("listening on {}", fmt::join(checked, ", ")));
+    finish("ports", checked.empty() ? "none on this machine"
+                                    : fmt::format("listening on {}", fmt::join(checked, ", ")));
   }
 
   /// These are only warnings, because the configuration has asked for them.

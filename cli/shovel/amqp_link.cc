@@ -379,6 +379,11 @@ void AmqpLink::bind_fanout(Channel channel, const std::string& exchange, const s
   declare.exchange = amqp_bytes_of(exchange);
   declare.type = amqp_bytes_of("fanout");
   declare.durable = 1;
+  // This overrides a policy, whose alternate exchange would take the messages once the queue's
+  // binding is gone. The broker returns them instead.
+  amqp_table_entry_t alternate{amqp_bytes_of("alternate-exchange"),
+                               {AMQP_FIELD_KIND_UTF8, {.bytes = declare.exchange}}};
+  declare.arguments = {1, &alternate};
   send(channel, AMQP_EXCHANGE_DECLARE_METHOD, &declare);
   // Removing a binding that does not exist changes nothing, but needs the permission to publish.
   amqp_exchange_unbind_t unbind{};

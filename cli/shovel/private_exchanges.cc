@@ -14,6 +14,8 @@ namespace {
 // Subscribers' queues come and go, so the results of old declares must not accumulate.
 constexpr std::size_t kMaxKnownExchanges = 100'000;
 constexpr Duration kMissingQueueBackoff = std::chrono::milliseconds(500);
+// The operator may grant the missing permission while the shovel runs.
+constexpr Duration kRefusalBackoff = std::chrono::seconds(5);
 
 /// Returns true for the reply codes ACCESS_REFUSED, RESOURCE_LOCKED and PRECONDITION_FAILED.
 bool is_lasting_refusal(std::uint64_t code) {
@@ -76,7 +78,9 @@ void PrivateExchanges::on_event(const AmqpLink::Event& event, TimePoint now) {
   } else if (!is_lasting_refusal(event.number)) {
     known = {State::kNoQueue, now + kMissingQueueBackoff};
   } else {
-    known = {State::kRefused, TimePoint::max()};
+    const bool is_reported = known.state == State::kRefused;
+    known = {State::kRefused, now + kRefusalBackoff};
+    if (is_reported) return;
     log_(fmt::format(
         "warning: the messages for queue {} go through the default exchange and lose their routing "
         "keys, because the destination refused to bind the exchange {}: {}",

@@ -45,7 +45,7 @@ class PrivateExchanges {
     kNoQueue,
   };
 
-  /// `log` receives a line for each refusal.
+  /// `log` receives a line for each exchange that is refused.
   explicit PrivateExchanges(std::function<void(const std::string&)> log) : log_(std::move(log)) {}
 
   /// `link` must stay valid until the next call. Null means that the connection is lost.
@@ -64,8 +64,8 @@ class PrivateExchanges {
     std::string queue;
   };
   struct Known {
-    State state;
-    TimePoint valid_until;
+    State state = State::kDeclaring;
+    TimePoint valid_until{};
   };
 
   const std::function<void(const std::string&)> log_;

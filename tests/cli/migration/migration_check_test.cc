@@ -41,12 +41,30 @@ TEST_F(MigrationCheckTest, PlainQueuesHaveNoFindings) {
 }
 
 TEST_F(MigrationCheckTest, AnAutoDeleteWorkQueueIsAtRiskButASubscriberIsAWarning) {
-  for (const char* queue : {"jobs", "other jobs", "subscriber", "transient"})
+  for (const char* queue : {"jobs", "bound jobs", "subscriber", "transient"})
     add_queue(source, queue, {.auto_delete = true, .consumers = 1});
-  add_binding(source, "amq.fanout", "subscriber");
-  source.document.definitions.queues[key_of("transient")].set_durable(false);
-  EXPECT_THAT(risks(), ElementsAre("queue 'jobs'", "queue 'other jobs'"));
+  for (const char* queue : {"bound jobs", "subscriber"}) add_binding(source, "amq.fanout", queue);
+  for (const char* queue : {"subscriber", "transient"})
+    source.document.definitions.queues[key_of(queue)].set_durable(false);
+  EXPECT_THAT(risks(), ElementsAre("queue 'bound jobs'", "queue 'jobs'"));
   EXPECT_THAT(differences(), ElementsAre("queue 'subscriber'", "queue 'transient'"));
+}
+
+TEST_F(MigrationCheckTest, NamesAWorkerThatCouldNotPublishARetry) {
+  add_queue(source, "celery");
+  add_binding(source, "celery", "celery");
+  const auto permit = [&](const char* user, const char* read, const char* write) {
+    v1::PermissionDefinition& permission = source.topology.permissions[key_of(user)];
+    permission.set_vhost("/");
+    permission.set_user(user);
+    permission.set_read(read);
+    permission.set_write(write);
+  };
+  permit("exact", "^celery$", "^celery$");
+  permit("prefix", "^celery", "^celery");
+  permit("publisher", "", "^celery$");
+  permit("reader", "^celery$", "");
+  EXPECT_THAT(differences(), ElementsAre("user 'exact'"));
 }
 
 TEST_F(MigrationCheckTest, DeadLettersThatReachOnlyTemporaryQueuesAreAtRisk) {

@@ -71,6 +71,18 @@ TEST_F(MigrationPlanTest, TheWholeBacklogOfAMovedQueueFollowsWithoutAConsumer) {
   EXPECT_FALSE(limits.needs_consumer);
 }
 
+TEST_F(MigrationPlanTest, AWildcardDoesNotMoveARetryQueue) {
+  for (BrokerView* broker : {&source, &destination})
+    add_queue(*broker, "billing.wait", {}, {{"x-dead-letter-exchange", "amq.direct"}});
+  auto& arguments = *source.topology.queues[key_of("billing.wait")].mutable_arguments();
+  arguments["x-message-ttl"].set_int_value(30'000);
+  settings.moved_patterns = {"billing.*"};
+  EXPECT_FALSE(next_route("billing.wait").takes_messages);
+
+  settings.moved_patterns.push_back("billing.wait");
+  EXPECT_TRUE(next_route("billing.wait").takes_messages);
+}
+
 TEST_F(MigrationPlanTest, AMovedQueueWaitsWhileAnotherRunEmptiesTheDestination) {
   settings.moved_patterns = {"q"};
   add_queue(source, "q");
@@ -148,6 +160,14 @@ TEST_F(MigrationPlanTest, AnAutoDeleteQueueInUseGetsAPlaceholderBesideItsMirror)
   EXPECT_TRUE(route.takes_messages);
   EXPECT_EQ(route.pulls, true);
   EXPECT_EQ(plan.at_source.to_create.bindings.at(0).queue(), "segue.mirror.jobs");
+}
+
+TEST_F(MigrationPlanTest, ARestartedRunDeletesThePlaceholderOfAnEarlierOne) {
+  add_queue(source, "jobs", {.auto_delete = true});
+  add_queue(destination, "jobs", {.auto_delete = true, .consumers = 1});
+  EXPECT_THAT(next_plan().at_source.to_create.queues, IsEmpty());
+  destination = empty_broker();
+  EXPECT_THAT(next_plan(seconds(10)).at_source.placeholders_to_delete, ElementsAre(key_of("jobs")));
 }
 
 TEST_F(MigrationPlanTest, APlaceholderIsDeletedOnlyIfItIsEmptyAndItsWorkerStaysAway) {

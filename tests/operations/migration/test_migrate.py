@@ -466,6 +466,41 @@ def test_a_shovel_keeps_the_routing_key_or_says_why_not(source, target, permissi
     assert [(one.method.routing_key, one.body) for one in drain(target, "q")] == [(key, body) for body in numbered(3)]
 
 
+def test_an_alternate_exchange_does_not_take_the_messages_of_a_redeclared_queue(source, target):
+    target.api("PUT", "policies/%2F/rest", {"pattern": "^q", "apply-to": "exchanges",
+                                            "definition": {"alternate-exchange": "amq.fanout"}})
+    channel = open_channel(target)
+    channel.declare("unrouted")
+    channel.call(spec.Queue.Bind(queue="unrouted", exchange="amq.fanout"))
+    source.api("POST", "bindings/%2F/e/amq.fanout/q/q", {})
+    target.spawn(*shovel(source, target))
+    fill(source, "key", [b"first"], exchange="amq.fanout")
+    eventually(lambda: length(target, "q") == 1)
+    channel.call(spec.Queue.Delete(queue="q"))
+    channel.declare("q")
+    fill(source, "key", numbered(3), exchange="amq.fanout")
+    eventually(lambda: length(target, "q") + length(target, "unrouted") == 3)
+    assert bodies_in(target, "q") == numbered(3)
+
+
+def test_a_running_shovel_keeps_the_routing_key_once_it_has_the_permission(source, target):
+    target.api("PUT", "users/app", {"password": "app", "tags": ""})
+    target.api("PUT", "permissions/%2F/app", {"configure": "", "write": ".*", "read": ".*"})
+    source.api("POST", "bindings/%2F/e/amq.fanout/q/q", {})
+    url = amqp_url(target).replace("admin:p%40ss", "app:app")
+    target.spawn("shovel", "--from", amqp_url(source), "-q", "q", "--to", url)
+    worker = open_channel(target)
+    worker.consume("q", no_ack=True)
+
+    def key_of_next_message():
+        fill(source, "key", [b"job"], exchange="amq.fanout")
+        return worker.receive().method.routing_key
+
+    assert key_of_next_message() == "q"
+    target.api("PUT", "permissions/%2F/app", dict.fromkeys(("configure", "write", "read"), ".*"))
+    eventually(lambda: key_of_next_message() == "key")
+
+
 @pytest.mark.parametrize("options", [(), ("--keep-route",)])
 def test_a_missing_queue_causes_no_duplicates_in_the_others(source, target, options):
     channel = open_channel(source)
