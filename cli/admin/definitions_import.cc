@@ -8,7 +8,6 @@
 #include "client/operator_calls.h"
 #include "common/definitions/import_plan.h"
 #include "common/rules/catalog_rules.h"
-#include "common/rules/queue_arguments.h"
 
 namespace segue::cli {
 
@@ -35,14 +34,6 @@ bool is_fatal_error(client::ErrorCode code) {
     default:
       return false;
   }
-}
-
-/// Removes the description and tags of a virtual host, which this command does not import.
-void drop_labels(v1::VhostDefinition& vhost) {
-  const std::string type =
-      (*vhost.mutable_metadata()->mutable_fields())[kDefaultQueueType].string_value();
-  vhost.clear_metadata();
-  if (!type.empty()) set_default_queue_type(vhost, type);
 }
 
 /// Tries or sends the objects of a plan, and counts the results.
@@ -72,8 +63,6 @@ class Importer {
         continue;
       }
       v1::Request request = request_for(object.operation);
-      if (request.has_vhost_declare())
-        drop_labels(*request.mutable_vhost_declare()->mutable_vhost());
       // Set users and permissions over the connection that is already open. Once the first user
       // exists, a new connection would need credentials.
       const bool over_own =

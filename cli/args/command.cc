@@ -58,7 +58,7 @@ constexpr std::pair<std::string_view, std::string_view> kRabbitmqctlCommands[] =
     {"list_queues", "queue list"},
     {"list_users", "user list"},
     {"list_vhosts", "vhost list"},
-    {"purge_queue", "purge"},
+    {"purge_queue", "queue purge"},
     {"set_permissions", "permission set"},
     {"set_policy", "policy set"},
     {"set_user_tags", "user change"},

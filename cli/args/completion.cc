@@ -137,7 +137,6 @@ std::string valued_options(const CommandSyntax& command) {
   for (const OptionTable::Entry& option : command.table.options()) {
     if (!option.takes_value) continue;
     words += fmt::format("--{} ", option.name);
-    if (!option.alias.empty()) words += fmt::format("--{} ", option.alias);
     if (option.letter != 0) words += fmt::format("{}{} ", "-", option.letter);
   }
   return words;

@@ -153,10 +153,6 @@ void OptionTable::exclusive(std::string_view name, std::string other) {
   find(name)->excludes = std::move(other);
 }
 
-void OptionTable::alias(std::string_view name, std::string other) {
-  find(name)->alias = std::move(other);
-}
-
 void OptionTable::positional(std::string& target, Positional positional) {
   positionals_.push_back(
       {std::move(positional), [&target](std::string value) { target = std::move(value); }});

@@ -51,7 +51,6 @@ class OptionTable {
     bool given = false;
     std::vector<std::string> words{};
     Names names = Names::kNone;
-    std::string alias{};
     std::string excludes{};
     bool global = false;  // one of GlobalOptions, with its usual meaning
   };
@@ -87,8 +86,6 @@ class OptionTable {
   void repeatable(std::string_view name);
   /// Makes it a usage error to give both options.
   void exclusive(std::string_view name, std::string other);
-  /// Adds an alternative option name that --help does not show.
-  void alias(std::string_view name, std::string other);
   /// Adds a positional argument. A vector receives all remaining arguments.
   void positional(std::string& target, Positional positional);
   void positional(std::vector<std::string>& rest, Positional positional);

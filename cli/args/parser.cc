@@ -78,7 +78,6 @@ Status parse_arguments(OptionTable& table, std::span<const std::string> argument
   for (const auto& entry : table.options()) {
     std::string names = "--" + entry.name;
     if (entry.letter != 0) names += fmt::format(",-{}", entry.letter);
-    if (!entry.alias.empty()) names += ",--" + entry.alias;
     (entry.takes_value ? app.add_option(names) : app.add_flag(names))->take_all();
   }
   const CLI::Option* positionals = app.add_option("ARGUMENTS")->allow_extra_args()->take_all();

@@ -50,7 +50,6 @@ class BenchCommand final : public Command {
                    1, 10'000'000);
     options.duration(load_.duration,
                      {"for", 0, "TIME", "how long to publish, e.g. 30s or 2m (default: 10s)"});
-    options.alias("for", "seconds");
     options.number(load_.count,
                    {"count", 'n', "N", "publish N messages instead of running for a fixed time"}, 1,
                    UINT64_MAX);

@@ -52,7 +52,6 @@ class BindingChange : public SessionCommand {
                  {"to-exchange", 0, "NAME", "route to this exchange instead of a queue"});
     options.offer("to-exchange", OptionTable::Names::kExchanges);
     options.text(binding_.routing_key, {"key", 'k', "KEY", "the binding key (default: empty)"});
-    options.alias("key", "routing-key");
     options.custom(
         {"argument", 'a', "NAME=VALUE",
          "a binding argument (repeatable); VALUE is an integer, true, false or a string, and NAME "

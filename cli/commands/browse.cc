@@ -59,7 +59,6 @@ class BrowseCommand final : public SessionCommand {
   void declare_options(OptionTable& options) override {
     options.positional(queue_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
     options.number(max_, {"count", 'n', "N", "show at most N messages"}, 1, UINT64_MAX);
-    options.alias("count", "max");
     options.number(after_, {"after", 0, "POSITION", "start after this position (default: 0)"}, 0,
                    UINT64_MAX);
     options.list(filters_, {"filter", 'f', "EXPR", "select only matching messages (repeatable)"});

@@ -32,7 +32,6 @@ class ClusterApply final : public ChangeCommand {
   void declare_options(OptionTable& options) override {
     options.positional(path_, {"FILE", "the cluster's YAML configuration"});
     options.flag(plan_, {"dry-run", 0, "", "show the difference without changing anything"});
-    options.alias("dry-run", "plan");
     declare_move_options(options, "cancel all moves and drains; added nodes stay");
   }
 

@@ -38,8 +38,6 @@ CommandEntry get_command();
 CommandEntry request_command();
 CommandEntry browse_command();
 CommandEntry move_command();
-/// Returns the entry for "purge" or its alias "queue purge".
-CommandEntry purge_command(std::string path);
 std::vector<CommandEntry> definitions_commands();
 CommandEntry migrate_command();
 CommandEntry shovel_command();

@@ -27,10 +27,10 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kDocument =
-    "A definitions file is JSON or YAML. It describes the exchanges, queues, bindings and policies "
-    "of one virtual host, or of several together with their limits and the cluster's users. It "
-    "omits messages, built-in exchanges (the default exchange and amq.*), exclusive queues and "
-    "server-named queues.\n";
+    "A definitions file has RabbitMQ's schema, as JSON or YAML. It describes the exchanges, "
+    "queues, bindings and policies of one virtual host, or of several together with their limits "
+    "and the cluster's users. It omits messages, built-in exchanges (the default exchange and "
+    "amq.*), exclusive queues and server-named queues.\n";
 
 class DefinitionsExport final : public SessionCommand {
  protected:
@@ -83,10 +83,7 @@ class DefinitionsFileCommand : public SessionCommand {
   void declare_document(OptionTable& options) {
     options.positional(path_, {"FILE", "the definitions file (default: standard input)", false});
     options.text(from_vhost_, {"from-vhost", 0, "NAME",
-                               "for a RabbitMQ export: read only this virtual host, and no users"});
-    options.flag(all_vhosts_, {"all-vhosts", 0, "",
-                               "for a RabbitMQ export: read everything, even if --vhost is set"});
-    options.exclusive("from-vhost", "all-vhosts");
+                               "read only this virtual host of the file, into --vhost"});
     declare_json(options, "report as JSON");
   }
   /// Reads the file. On failure, prints the error, sets `exit_code` and returns nullopt.
@@ -106,11 +103,7 @@ class DefinitionsFileCommand : public SessionCommand {
     ReadDefinitionsOptions options;
     options.vhost = home;
     options.name = path_.empty() || path_ == "-" ? "standard input" : path_;
-    if (!from_vhost_.empty()) {
-      options.from_vhost = from_vhost_;
-    } else if (!all_vhosts_ && home != kDefaultVhost) {
-      options.from_vhost = kDefaultVhost;
-    }
+    if (!from_vhost_.empty()) options.from_vhost = from_vhost_;
     auto read = read_definitions(text, options);
     if (!read) {
       exit_code = fail(console, read.status().message(), kExitUsage);
@@ -125,7 +118,6 @@ class DefinitionsFileCommand : public SessionCommand {
  private:
   std::string path_;
   std::string from_vhost_;
-  bool all_vhosts_ = false;
 };
 
 class DefinitionsImportCommand final : public DefinitionsFileCommand {
@@ -309,9 +301,9 @@ std::vector<CommandEntry> definitions_commands() {
            "existing object with different settings is refused unless --update is given; the "
            "import reports it and continues. To import a file at every cluster start, use the "
            "`definitions` configuration key.\n\n"
-           "RabbitMQ exports (`rabbitmqctl export_definitions` or the management UI) are also "
-           "accepted. The command lists the objects it adapts or skips. It imports all virtual "
-           "hosts and users, unless --from-vhost or --vhost selects one virtual host.\n\n"
+           "For an export of RabbitMQ, the command lists the objects that it adapts or leaves out. "
+           "In other files, an unknown argument or key is an error. To import messages, use "
+           "`segue import`.\n\n"
            "Exits with 1 if anything was refused or left out, and with 64 if the file is "
            "invalid.\n\n"
            "Examples:\n"

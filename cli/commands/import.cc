@@ -21,7 +21,8 @@ constexpr const char* kImportDescription =
     "Reads the output of `segue export` from standard input, publishes the messages and waits for "
     "confirms. The destination queue must exist. Bodies, properties and headers are kept, but "
     "delays are not applied again. The original exchange and routing key are kept only with "
-    "--original-exchange. The queue's deduplication window applies as usual.\n\n"
+    "--original-exchange. The queue's deduplication window applies as usual. To import exchanges, "
+    "queues and users instead, use `segue definitions import`.\n\n"
     "A corrupt or truncated file is imported up to the first bad block. Running the command "
     "again publishes every message again, so after a failure it prints the --skip value that "
     "resumes without a gap.\n\n"
@@ -55,7 +56,6 @@ class ImportCommand final : public SessionCommand {
                  OptionTable::Names::kQueues});
     options.flag(route_, {"original-exchange", 0, "",
                           "publish with each message's original exchange and routing key"});
-    options.alias("original-exchange", "route");
     options.number(skip_, {"skip", 0, "N", "skip the first N messages"}, 0, UINT64_MAX);
   }
   std::string timeout_help() const override { return "to connect (does not apply to confirms)"; }

@@ -135,7 +135,6 @@ class Migrate final : public SessionCommand {
                   "text; repeatable"});
     options.flag(check_,
                  {"check", 0, "", "only list the backlogs, the risks, and what would differ"});
-    options.alias("check", "dry-run");
     options.flag(json_, {"json", 0, "", "print the result of --check as JSON"});
     options.flag(options_.plan.follows,
                  {"follow", 'f', "",
@@ -153,7 +152,6 @@ class Migrate final : public SessionCommand {
     options.text(rabbitmq_amqp_text_,
                  {"rabbitmq-amqp", 0, "URL",
                   "RabbitMQ's AMQP URL (default: the listener that its API reports)"});
-    options.alias("rabbitmq-amqp", "from-amqp");
     for (const char* option : {"follow", "rate", "yes"}) options.exclusive(option, "check");
   }
 

@@ -79,7 +79,6 @@ class MoveCommand final : public SessionCommand {
         {"last", "first"});
     options.list(filters_, {"filter", 'f', "EXPR", "select only matching messages (repeatable)"});
     options.number(options_.max, {"count", 'n', "N", "move at most N messages"}, 1, UINT64_MAX);
-    options.alias("count", "max");
     options.custom({"rate", 0, "N", "maximum messages per second, e.g. 50 or 50/s"},
                    [this](std::string_view value) {
                      if (value.ends_with("/s")) value.remove_suffix(2);

@@ -310,7 +310,7 @@ std::vector<CommandEntry> mqtt_commands() {
        make_command<MqttList>},
       {"mqtt show", "show an MQTT client's session, and why it receives nothing",
        "Shows the connection, the will, the expiry, the backlog and up to 1,000 subscriptions. See "
-       "docs/how-to/troubleshoot-a-device.md.\n\n"
+       "docs/how-to/connect-mqtt-clients.md.\n\n"
        "Example:\n  segue mqtt show pump-7\n",
        make_command<MqttShow>},
       {"mqtt delete", "delete an MQTT client's session",

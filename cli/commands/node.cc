@@ -50,7 +50,6 @@ class NodeDrain final : public ChangeCommand {
   void declare_options(OptionTable& options) override {
     options.positional(ids_, {"NODE", "the nodes to drain"});
     options.flag(plan_, {"dry-run", 0, "", "show the moves without starting them"});
-    options.alias("dry-run", "plan");
     declare_move_options(options, "stop draining; shards that have moved do not return");
   }
 

@@ -423,17 +423,12 @@ std::vector<CommandEntry> queue_commands() {
        "  segue queue delete orders\n"
        "  segue queue delete old-1 old-2 --if-empty\n",
        make_command<QueueDelete>},
+      {"queue purge", "remove the ready messages of a queue",
+       "Messages that are delivered but unacknowledged are kept.\n\n"
+       "Example:\n"
+       "  segue queue purge orders\n",
+       make_command<Purge>},
   };
-}
-
-CommandEntry purge_command(std::string path) {
-  const bool alias = path == "queue purge";
-  return {std::move(path),
-          alias ? "alias for `segue purge`" : "remove the ready messages of a queue",
-          "Messages that are delivered but unacknowledged are kept.\n\n"
-          "Example:\n"
-          "  segue purge orders\n",
-          make_command<Purge>};
 }
 
 }  // namespace segue::cli

@@ -82,7 +82,6 @@ class ShardGrow final : public ChangeCommand {
   void declare_options(OptionTable& options) override {
     options.positional(count_text_, {"TOTAL", "the number of shards that the cluster will have"});
     options.flag(plan_, {"dry-run", 0, "", "check the change without making it"});
-    options.alias("dry-run", "plan");
     declare_json(options);
   }
 
@@ -108,7 +107,6 @@ class Rebalance final : public ChangeCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.flag(plan_, {"dry-run", 0, "", "show the moves without starting them"});
-    options.alias("dry-run", "plan");
     options.flag(apply_, {"apply", 0, "", "start the moves"});
     declare_move_options(options, "cancel all moves, except those that drain a node");
   }

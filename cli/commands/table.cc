@@ -13,13 +13,13 @@ std::vector<CommandEntry> all_commands() {
       {"Publish and consume messages",
        {
            {publish_command(), consume_command(), get_command(), request_command()},
-           {browse_command(), move_command(), purge_command("purge")},
+           {browse_command(), move_command()},
            {export_command(), import_command()},
        }},
       {"Manage queues and routing",
        {
            queue_commands(),
-           {purge_command("queue purge"), cancel_delayed_command()},
+           {cancel_delayed_command()},
            exchange_commands(),
            binding_commands(),
            policy_commands(),

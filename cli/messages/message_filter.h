@@ -12,7 +12,7 @@ namespace segue::cli {
 
 /// The --filter conditions of `browse`, `move` and `export`. A message must satisfy all of them.
 ///
-/// The syntax is described in kFilterHelp and docs/reference/cli.md.
+/// The syntax is described in kFilterHelp.
 class MessageFilter {
  public:
   /// Adds a condition. Returns INVALID_CONFIG with the 1-based position of a syntax error.

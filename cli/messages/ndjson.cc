@@ -133,16 +133,6 @@ Status read_member(client::Message& to, const std::string& name, const JsonValue
                   name));
 }
 
-// Files that commit ec17856e wrote have other names, and may hold the only copy of their messages.
-void rename_old_members(JsonValue& line) {
-  if (line.contains("payload") || line.contains("body") == line.contains("body_base64")) return;
-  const bool is_text = line.contains("body");
-  JsonValue body = std::move(line[is_text ? "body" : "body_base64"]);
-  for (const char* name : {"body", "body_base64", "body_bytes", "place"}) line.erase(name);
-  line["payload"] = std::move(body);
-  line["payload_encoding"] = is_text ? "string" : "base64";
-}
-
 // Selects whether the JSON output includes a message's delay properties. They are omitted for
 // delivered messages, so that republishing the output does not delay the messages again.
 enum class Delay : std::uint8_t { kShown, kOmitted };
@@ -190,7 +180,6 @@ Result<client::Message> parse_message(std::string_view line,
                                       const client::MessageHeader& defaults) {
   SEGUE_ASSIGN_OR_RETURN(json, parse_json(line));
   if (!json.is_object()) return wrong_line("expected an object, got " + describe_type(json));
-  rename_old_members(json);
   if (find_member(json, "payload") == nullptr) return wrong_line("\"payload\" is required");
   client::Message message{defaults, {}};
   std::string encoding = "string";

@@ -74,7 +74,8 @@ Result<JsonValue> RabbitMqCluster::get(const std::string& path) const {
 
 Result<BrokerView> RabbitMqCluster::read(const Selection& selection) {
   const auto convert = [&](const JsonValue& document, ReadDefinitions& to) {
-    const Status status = read_rabbitmq_definitions(document, {}, to);
+    const Status status =
+        read_rabbitmq_definitions(document, {.mode = ReadDefinitionsOptions::Mode::kMigration}, to);
     return status ? status
                   : invalid_definitions(fmt::format("the definitions of {}: {}", api_.authority(),
                                                     status.message()));

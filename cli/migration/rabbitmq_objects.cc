@@ -109,7 +109,7 @@ std::vector<RabbitMqObject> rabbitmq_objects(const Definitions& definitions,
       convert(operation.declare_queue().queue(), object);
     } else if (operation.has_bind()) {
       object.section = "bindings";
-      object.item = item_of(binding_json(defined.vhost, operation.bind()));
+      object.item = item_of(binding_definition_json(defined.vhost, operation.bind()));
     } else if (operation.has_set_policy()) {
       convert(operation.set_policy(), object);
     } else if (operation.has_set_user()) {

@@ -123,11 +123,8 @@ void add_cluster_settings(JsonValue& config) {
   set_default(config["security"], "cluster_key_file", "cluster.key");
   set_default(config["security"], "router_key_file", "router.key");
   config["security"]["require_login"] = true;
-  for (const char* key : {"certificate_file", "key_file"}) {
-    // A file may still have these keys in their earlier section.
-    if (!config.contains("http") || !config["http"].contains(key))
-      set_default(config["tls"], key, kMachineFile);
-  }
+  set_default(config["tls"], "certificate_file", kMachineFile);
+  set_default(config["tls"], "key_file", kMachineFile);
   JsonValue& replication = config["replication"];
   if (setting_text(replication["factor"]) == "1") replication.erase("factor");
   set_default(replication, "factor", 3);

@@ -373,9 +373,9 @@ class Doctor {
       } else if (dead_hosts_.insert(host).second) {
         problem("peers", fmt::format("machine {} is unreachable: {}", host, reason),
                 fmt::format("start it and its services, and check the firewalls. If it is lost, "
-                            "replace it; see docs/how-to/{}",
-                            has_bundle() ? "set-up-a-cluster.md#replace-a-machine"
-                                         : "respond-to-failures.md#a-disk-is-lost"));
+                            "replace it; see {}",
+                            has_bundle() ? "docs/how-to/set-up-a-cluster.md#replace-a-machine"
+                                         : "docs/how-to/respond-to-failures.md#a-disk-is-lost"));
       }
     }
   }
@@ -491,7 +491,7 @@ class Doctor {
         has_bundle()
             ? fmt::format("run `segue cluster init --memory {}GiB`, and install the bundles",
                           std::max<std::uint64_t>(1, (machine + (512 << 20)) >> 30))
-            : "change memory_limit; see docs/how-to/manage-disk-and-memory.md#size-memory";
+            : "change memory_limit; see docs/how-to/size-a-cluster.md#size-memory";
     // The machine may have other work, so unused memory is only a warning.
     if (total < machine / 4 && !is_confined)
       return print_finding("WARNING", "memory", text, remedy);

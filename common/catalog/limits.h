@@ -11,8 +11,8 @@ namespace segue {
 /// An optional limit of a virtual host or user.
 template <typename Definition, typename Value = std::uint64_t>
 struct Limit {
-  const char* name;      // in definitions files and error messages
-  const char* api_name;  // in the HTTP API and in RabbitMQ's definitions
+  const char* name;      // in error messages
+  const char* api_name;  // in the HTTP API and in definitions files
   bool (Definition::*has)() const;
   Value (Definition::*value)() const;
   void (Definition::*set_value)(Value);

@@ -14,11 +14,6 @@ namespace {
 // Maximum length of a list.
 constexpr std::size_t kMaxElements = 1000;
 
-// The earlier names of the keys in the section `tls`, which files may still use.
-constexpr auto kFormerTlsKeys =
-    std::to_array<std::string_view>({"http.certificate_file", "http.key_file", "http.ciphers",
-                                     "amqp.client_ca_file", "amqp.require_client_certificate"});
-
 const ConfigKey* find_key(std::string_view schema) {
   for (const ConfigKey& key : config_keys()) {
     if (key.path == schema) return &key;
@@ -112,14 +107,7 @@ void ConfigReader::read_entry(const ConfigNode::Entry& entry, const Scope& scope
   // Reject a YAML key such as "limits.max_sessions", which the lookup below would mistake for the
   // nested key with that path.
   if (entry.key.find_first_of(".[]") != std::string::npos) return report_unknown(entry, scope);
-  Scope inner = scope.inside(entry.key);
-  if (std::ranges::count(kFormerTlsKeys, inner.path) > 0)
-    inner.path = inner.schema = "tls." + entry.key;
-  if (has(inner.path)) {
-    return problems_.add(entry.position, inner.path,
-                         fmt::format("duplicate key; line {} sets it under another name",
-                                     position(inner.path).line));
-  }
+  const Scope inner = scope.inside(entry.key);
   const ConfigKey* key = find_key(inner.schema);
   const bool section = is_section(inner.schema);
   if (key == nullptr && !section && !is_section(list_schema(inner.schema))) {

@@ -53,7 +53,7 @@ class Differences {
       return value ? std::to_string(*value) : "not set";
     };
     for (const auto& limit : limits) {
-      add(std::string(limit.name), text(limit.of(wanted)), text(limit.of(current)));
+      add(std::string(limit.api_name), text(limit.of(wanted)), text(limit.of(current)));
     }
   }
   std::string take() { return std::move(text_); }
@@ -99,7 +99,7 @@ std::string difference(const v1::QueueDefinition& wanted, const v1::QueueDefinit
 std::string difference(const v1::PolicyDefinition& wanted, const v1::PolicyDefinition& current) {
   Differences differences;
   differences.add("pattern", full_name(wanted.pattern()), full_name(current.pattern()));
-  differences.add("apply_to", wanted.apply_to(), current.apply_to());
+  differences.add("apply-to", wanted.apply_to(), current.apply_to());
   differences.add("priority", std::to_string(wanted.priority()),
                   std::to_string(current.priority()));
   differences.add("inherit", !wanted.no_inherit(), !current.no_inherit());
@@ -183,15 +183,23 @@ Compared compared_user(const v1::UserChange& wanted, const std::string& password
   return result;
 }
 
+/// Returns true if someone has given the virtual host a description or tags.
+bool is_labeled(const v1::VhostDefinition& vhost) {
+  FieldMap labels = vhost.metadata().fields();
+  const std::string description = labels["description"].string_value();
+  // RabbitMQ sets this description by itself.
+  return (!description.empty() && description != "Default virtual host") ||
+         !labels["tags"].array_value().values().empty();
+}
+
 Compared compared_vhost(const v1::VhostDefinition& wanted, const CatalogState& current) {
   const v1::VhostDefinition* const existing = current.find_vhost(wanted.name());
   if (existing == nullptr || existing->closing()) return {};
   Compared result = compared(wanted, existing);
-  if (result.state == Compared::State::kDifferent && wanted.name() == kDefaultVhost &&
-      difference(*existing, v1::VhostDefinition()).empty()) {
-    return {};
-  }
-  return result;
+  const bool is_unset = result.state == Compared::State::kDifferent
+                            ? difference(*existing, v1::VhostDefinition()).empty()
+                            : is_labeled(wanted) && !is_labeled(*existing);
+  return wanted.name() == kDefaultVhost && is_unset ? Compared() : result;
 }
 
 }  // namespace

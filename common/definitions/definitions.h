@@ -9,7 +9,6 @@
 
 #include "common/base/status.h"
 #include "common/catalog/catalog_state.h"
-#include "common/json/writer/json_output.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue {
@@ -34,7 +33,7 @@ struct Definitions {
   std::map<std::string, std::string> passwords{};
 };
 
-/// Describes an object that was adapted or skipped when importing from RabbitMQ.
+/// Describes an object that was adapted or skipped when a document was read.
 struct DefinitionNote {
   bool left_out = false;  // true if the object or one of its settings was skipped
   std::string object;     // label shown to the user, e.g. "queue 'a'"
@@ -44,25 +43,36 @@ struct DefinitionNote {
 struct ReadDefinitions {
   Definitions definitions;
   std::vector<DefinitionNote> notes;
+  /// True if RabbitMQ exported the document. Only then do notes compare Segue with RabbitMQ.
   bool from_rabbitmq = false;
 };
 
 struct ReadDefinitionsOptions {
+  enum class Mode {
+    /// Refuses unknown fields. Also refuses a document of which something would be left out, unless
+    /// it states a RabbitMQ version, because the cause is probably a typing error.
+    kStrict,
+    /// Refuses unknown fields, and notes what is left out of any document.
+    kNoteLosses,
+    /// Reads the answers of a running RabbitMQ, and ignores the fields that later releases add.
+    kMigration,
+  };
+
   /// The virtual host for objects that do not specify one.
   std::string vhost = "/";
-  /// If set, imports only this virtual host of a RabbitMQ document, into `vhost`.
+  /// If set, imports only this virtual host of the document, into `vhost`.
   std::optional<std::string> from_vhost{};
   /// Optional file name that prefixes error messages.
   std::string name{};
+  Mode mode = Mode::kStrict;
 };
 
 /// Maximum size of a definitions file loaded at startup. Parsing can use about 65 times as much
 /// memory.
 inline constexpr std::size_t kMaxDefinitionsBytes = std::size_t{16} << 20;
 
-/// Parses Segue definitions in JSON or YAML, or a RabbitMQ definitions export. Returns
-/// INVALID_CONFIG on failure. The error names the invalid field or the position of the syntax
-/// error.
+/// Parses definitions in RabbitMQ's schema, as JSON or YAML. Returns INVALID_CONFIG on failure. The
+/// error names the invalid field or the position of the syntax error.
 Result<ReadDefinitions> read_definitions(std::string_view text,
                                          const ReadDefinitionsOptions& options);
 /// Reads and parses a definitions file. Returns IO_ERROR if it is unreadable, and INVALID_CONFIG if
@@ -74,9 +84,6 @@ Result<ReadDefinitions> load_definitions(const std::string& path);
 std::string definitions_json(const Definitions& definitions);
 /// Serializes `definitions` as YAML, with the same content as definitions_json().
 std::string definitions_yaml(const Definitions& definitions);
-
-/// Writes the members of a topic permission, which are the same in every JSON format.
-JsonWriter& write_topic_permission(JsonWriter& json, const v1::TopicPermission& topic);
 
 /// One object of a definitions document.
 struct DefinedObject {
@@ -115,7 +122,8 @@ struct Compared {
 /// Compares `object` with the existing one.
 ///
 /// The virtual host "/" is a special case, because it always exists. If it has no limits and
-/// `object` sets some, the result is kMissing. This makes an import apply those limits.
+/// `object` sets some, the result is kMissing. This makes an import apply those limits. The same
+/// holds for its description and tags, which are not compared otherwise.
 Compared compare(const DefinedObject& object, const CatalogState& current);
 
 /// Builds a catalog that contains exactly `definitions`, for use with compare().

@@ -1,4 +1,4 @@
-// Imports RabbitMQ's definitions export.
+// Converts a definitions document, which has RabbitMQ's schema.
 #include <fmt/core.h>
 #include <algorithm>
 #include <array>
@@ -10,6 +10,7 @@
 #include "common/catalog/limits.h"
 #include "common/catalog/policies.h"
 #include "common/catalog/user_tags.h"
+#include "common/crypto/base64.h"
 #include "common/crypto/password.h"
 #include "common/definitions/definitions_rabbitmq.h"
 #include "common/definitions/import_notes.h"
@@ -52,14 +53,16 @@ constexpr std::array kClusterLabels = {"cluster_name", "cluster_tags", "internal
                                        "imported_definition_hash_value"};
 constexpr std::array kRoleTags = {kAdministratorTag, kManagementTag, kPolicymakerTag,
                                   kMonitoringTag, kImpersonatorTag};
-/// Members of Segue's format that RabbitMQ's format lacks.
-constexpr std::array kNativeMembers = {"administrator", "apply_to",        "max_queues",
-                                       "max_sessions",  "max_bytes",       "max_exchanges",
-                                       "max_bindings",  "max_connections", "max_channels"};
 
 template <typename List>
 bool contains(const List& list, std::string_view name) {
   return std::ranges::count(list, name) > 0;
+}
+
+/// Returns true for the keys of mirroring, federation and storage, which Segue lacks.
+bool is_rabbitmq_policy_key(const std::string& key) {
+  return key.starts_with("ha-") || key.starts_with("federation-") ||
+         contains(kIgnoredArguments, "x-" + key);
 }
 
 /// Reads a table of settings. A value that Segue cannot represent, such as an integer above 64
@@ -82,42 +85,114 @@ class RabbitReader {
       : document_(document), options_(options), to_(to) {}
 
   Status read() {
-    if (!options_.from_vhost) {
-      SEGUE_RETURN_IF_ERROR(each("vhosts", &RabbitReader::vhost));
-    } else {
-      SEGUE_RETURN_IF_ERROR(each("vhosts", &RabbitReader::skipped_vhost));
-    }
+    SEGUE_RETURN_IF_ERROR(check_document());
+    Members top(document_, "");
+    const bool is_migration = options_.mode == Mode::kMigration;
+    is_export_ = is_migration || top.has("rabbit_version") || top.has("rabbitmq_version");
+    to_.from_rabbitmq = is_migration || (is_export_ && top.text("product_name", "") != "Segue");
+    SEGUE_RETURN_IF_ERROR(
+        each("vhosts", options_.from_vhost ? &RabbitReader::skipped_vhost : &RabbitReader::vhost,
+             {"name", "limits", "metadata", "description", "tags", kDefaultQueueType, "tracing",
+              "protected_from_deletion"}));
     note_default_queue_type(document_);
-    SEGUE_RETURN_IF_ERROR(each("parameters", &RabbitReader::parameter));
-    SEGUE_RETURN_IF_ERROR(each("exchanges", &RabbitReader::exchange));
-    SEGUE_RETURN_IF_ERROR(each("queues", &RabbitReader::queue));
-    SEGUE_RETURN_IF_ERROR(each("bindings", &RabbitReader::binding));
-    SEGUE_RETURN_IF_ERROR(each("policies", &RabbitReader::policy));
+    SEGUE_RETURN_IF_ERROR(each("parameters", &RabbitReader::parameter,
+                               {"name", "vhost", "component", "value", "inherit"}));
+    SEGUE_RETURN_IF_ERROR(
+        each("exchanges", &RabbitReader::exchange,
+             {"name", "vhost", "type", "durable", "auto_delete", "internal", "arguments"}));
+    SEGUE_RETURN_IF_ERROR(each("queues", &RabbitReader::queue,
+                               {"name", "vhost", "type", "durable", "auto_delete", "arguments"}));
+    SEGUE_RETURN_IF_ERROR(each("bindings", &RabbitReader::binding,
+                               {"source", "vhost", "destination", "destination_type", "routing_key",
+                                "arguments", "properties_key"}));
+    SEGUE_RETURN_IF_ERROR(
+        each("policies", &RabbitReader::policy,
+             {"name", "vhost", "pattern", "apply-to", "priority", "inherit", "definition"}));
     if (!options_.from_vhost) {
-      SEGUE_RETURN_IF_ERROR(each("users", &RabbitReader::user));
-      SEGUE_RETURN_IF_ERROR(each("topic_permissions", &RabbitReader::topic_permission));
-      SEGUE_RETURN_IF_ERROR(each("permissions", &RabbitReader::permission));
+      SEGUE_RETURN_IF_ERROR(
+          each("users", &RabbitReader::user,
+               {"name", "password", "password_hash", "hashing_algorithm", "tags", "limits"}));
+      SEGUE_RETURN_IF_ERROR(each("topic_permissions", &RabbitReader::topic_permission,
+                                 {"user", "vhost", "exchange", "write", "read"}));
+      SEGUE_RETURN_IF_ERROR(each("permissions", &RabbitReader::permission,
+                                 {"user", "vhost", "configure", "write", "read"}));
     }
-    SEGUE_RETURN_IF_ERROR(each("global_parameters", &RabbitReader::global_parameter));
+    SEGUE_RETURN_IF_ERROR(
+        each("global_parameters", &RabbitReader::global_parameter, {"name", "value"}));
     other_sections();
+    SEGUE_RETURN_IF_ERROR(refusal_);
     return other_vhosts();
   }
 
  private:
+  using Mode = ReadDefinitionsOptions::Mode;
+  using Fields = std::initializer_list<std::string_view>;
   using ReadItem = Status (RabbitReader::*)(const JsonValue& item, const std::string& path);
 
-  Status each(const char* list, ReadItem read_item) {
+  Status check_document() const {
+    if (find_member(document_, "segue_definitions") != nullptr) {
+      return invalid_definitions(
+          "the format with \"segue_definitions\" is no longer read; export the definitions again, "
+          "or remove that member and use the field names in docs/how-to/manage-definitions.md");
+    }
+    return check_fields(document_, "the document",
+                        {"vhosts",
+                         "exchanges",
+                         "queues",
+                         "bindings",
+                         "policies",
+                         "parameters",
+                         "users",
+                         "permissions",
+                         "topic_permissions",
+                         "global_parameters",
+                         "rabbit_version",
+                         "rabbitmq_version",
+                         "product_name",
+                         "product_version",
+                         "rabbitmq_definition_format",
+                         "original_cluster_name",
+                         "original_vhost_name",
+                         "explanation",
+                         "description",
+                         "metadata",
+                         "limits",
+                         kDefaultQueueType});
+  }
+  Status check_fields(const JsonValue& object, const std::string& path, Fields known) const {
+    Members members(object, path);
+    if (options_.mode != Mode::kMigration) members.only(known);
+    return members.status();
+  }
+  Status each(const char* list, ReadItem read_item, Fields known) {
+    std::set<std::string> seen;
     return each_item(document_, list, [&](const JsonValue& item, const std::string& path) {
-      for (const char* const member : kNativeMembers) {
-        if (find_member(item, member) == nullptr) continue;
-        note(true, path + "." + member,
-             "is not part of RabbitMQ's format; for Segue's format, add \"segue_definitions\": 2");
-      }
-      return (this->*read_item)(item, path);
+      SEGUE_RETURN_IF_ERROR(check_fields(item, path, known));
+      path_ = path;
+      SEGUE_RETURN_IF_ERROR((this->*read_item)(item, path));
+      Members members(item, path);
+      std::string identity = members.text("vhost", options_.vhost);
+      for (const char* const member : {"name", "user", "exchange", "component"})
+        identity += '\0' + members.text(member, "");
+      // A repeated binding replaces nothing.
+      if (!is_export_ && !members.has("source") && !seen.insert(identity).second)
+        note(true, path, "is in the document twice");
+      return Status();
     });
   }
   void note(bool left_out, std::string object, std::string text) {
+    if (left_out && !is_export_ && options_.mode == Mode::kStrict && refusal_.is_ok()) {
+      refusal_ = invalid_definitions(
+          fmt::format("{} cannot be imported as written: {}. Correct the file, or add "
+                      "\"rabbit_version\" to it to skip what Segue does not support",
+                      path_, text));
+    }
     to_.notes.push_back({left_out, std::move(object), std::move(text)});
+  }
+  /// Notes something that is left out, but is no typing error: a feature of RabbitMQ, or a part
+  /// that the caller has not selected.
+  void note_intended(std::string object, std::string text) {
+    to_.notes.push_back({true, std::move(object), std::move(text)});
   }
   /// Returns true if `check` has passed. Otherwise reports that `object` is left out.
   bool passes(const Status& check, const std::string& object) {
@@ -168,6 +243,14 @@ class RabbitReader {
     const std::string name = members.text("name");
     v1::FieldTable metadata;
     FieldMap& labels = *metadata.mutable_fields() = settings_in(members, "metadata");
+    // These two may also be outside the metadata. A value of the wrong type is ignored there.
+    Members outer(item, path);
+    if (const std::string text = outer.text("description", ""); !text.empty())
+      labels["description"].set_string_value(text);
+    if (!labels.contains("tags")) {
+      for (const std::string& tag : outer.tags())
+        labels["tags"].mutable_array_value()->add_values()->set_string_value(tag);
+    }
     SEGUE_RETURN_IF_ERROR(members.status());
     const std::string label = fmt::format("virtual host '{}'", printable(name));
     if (!passes(check_name("virtual host", name), label + " and its contents")) {
@@ -190,7 +273,7 @@ class RabbitReader {
     to_.definitions.vhosts[name].set_name(name);
     if (!labels.empty()) *to_.definitions.vhosts[name].mutable_metadata() = metadata;
     const JsonValue* limits = find_member(item, "limits");
-    if (limits == nullptr || !limits->is_object()) return {};
+    if (limits == nullptr || limits->is_null() || limits->is_array()) return {};
     return take_limits(name, *limits, path + ".limits");
   }
   Status parameter(const JsonValue& item, const std::string& path) {
@@ -202,15 +285,18 @@ class RabbitReader {
     Members members(item, path);
     const std::string component = members.text("component", "");
     if (component == "operator_policy") {
+      SEGUE_RETURN_IF_ERROR(
+          check_fields(*value, path + ".value",
+                       {"pattern", "apply-to", "priority", "definition", "name", "vhost"}));
       return take_policy(members, Members(*value, path + ".value"), true);
     }
     if (component == "shovel" || component.starts_with("federation")) {
       const std::optional<std::string> vhost = destination(members);
       if (!vhost) return members.status();
-      note(true, object(printable(component).c_str(), *vhost, members.text("name", "")),
-           component == "shovel"
-               ? shovel_advice(*value)
-               : "federation is not supported; link the sites with `segue shovel`");
+      note_intended(object(printable(component).c_str(), *vhost, members.text("name", "")),
+                    component == "shovel"
+                        ? shovel_advice(*value)
+                        : "federation is not supported; link the sites with `segue shovel`");
       return members.status();
     }
     if (component != "vhost-limits") {
@@ -222,8 +308,8 @@ class RabbitReader {
     // The value is an empty list once the last limit has been cleared.
     if (!members.status() || !vhost || value->empty()) return members.status();
     if (options_.from_vhost) {
-      note(true, fmt::format("the limits of virtual host '{}'", printable(*vhost)),
-           "are not set by this import of its contents; use segue vhost create --update");
+      note_intended(fmt::format("the limits of virtual host '{}'", printable(*vhost)),
+                    "are not set by this import of its contents; use segue vhost create --update");
       return {};
     }
     return take_limits(*vhost, *value, path + ".value");
@@ -232,7 +318,8 @@ class RabbitReader {
     Members members(item, path);
     const std::string name = members.text("name");
     if (!contains(kClusterLabels, name))
-      note(true, fmt::format("global parameter '{}'", printable(name)), "not supported by Segue");
+      note_intended(fmt::format("global parameter '{}'", printable(name)),
+                    "not supported by Segue");
     return members.status();
   }
   Status take_limits(const std::string& vhost, const JsonValue& limits, const std::string& path) {
@@ -256,10 +343,12 @@ class RabbitReader {
              fmt::format("its limit '{}' is not supported and is ignored", printable(name)));
         continue;
       }
+      if (!is_export_ && as_integer(item.value()) == nullptr)
+        note(true, label, fmt::format("its limit '{}' is not a 64-bit integer", name));
       // A negative value means unlimited.
       if (as_integer(item.value()) == nullptr || *as_integer(item.value()) < 0) continue;
       limit->set(definition, static_cast<std::uint64_t>(*as_integer(item.value())));
-      if (name != "max-connections" && name != "max-channels") continue;
+      if (!to_.from_rabbitmq || (name != "max-connections" && name != "max-channels")) continue;
       note(false, label,
            fmt::format("its limit {} becomes {}, which applies per router", name, limit->name));
     }
@@ -279,7 +368,12 @@ class RabbitReader {
     const std::string label = object("exchange", *vhost, name);
     if (const auto routing = routing_type(type, arguments);
         !make_exchange_router(type, arguments)) {
-      note(true, label, fmt::format("exchange type '{}' is not supported", printable(routing)));
+      std::string text = fmt::format("exchange type '{}' is not supported", printable(routing));
+      if (routing.starts_with("x-")) {
+        note_intended(label, std::move(text));  // a plugin's type
+      } else {
+        note(true, label, std::move(text));
+      }
       left_out_exchanges_.emplace(*vhost, name);
       return {};
     }
@@ -312,7 +406,7 @@ class RabbitReader {
     const std::optional<std::string> vhost = destination(members);
     if (!members.status() || !vhost) return members.status();
     const std::string label = object("queue", *vhost, name);
-    if (is_builtin(name)) {
+    if (name.starts_with("amq.")) {
       note(true, label, "names that begin with 'amq.' are reserved");
       left_out_queues_.emplace(*vhost, name);
       return {};
@@ -323,12 +417,16 @@ class RabbitReader {
       arguments.erase("x-queue-type");
     *queue.mutable_arguments() = arguments;
     // The application will declare the type, which an export may state outside the arguments.
-    if (!arguments.contains("x-queue-type") && contains(kQueueTypes, members.text("type", ""))) {
-      (*queue.mutable_arguments())["x-queue-type"].set_string_value(members.text("type"));
+    const std::string type = members.text("type", "");
+    if (!arguments.contains("x-queue-type") &&
+        (is_export_ ? contains(kQueueTypes, type) : !type.empty())) {
+      (*queue.mutable_arguments())["x-queue-type"].set_string_value(type);
     }
     const FieldMap effective = effective_arguments(queue);
     for (const std::string& argument : members.field_names("arguments")) {
-      if (is_standard_argument(argument)) continue;
+      // Keep a handwritten argument, so that a typing error does not create a different queue.
+      if (is_standard_argument(argument) || (!is_export_ && why_unsupported(argument).empty()))
+        continue;
       if (effective.contains(argument)) {
         (*queue.mutable_arguments())[argument] = effective.at(argument);
         continue;
@@ -356,7 +454,10 @@ class RabbitReader {
     v1::BindingDefinition& binding = *operation.mutable_bind();
     binding.set_exchange(members.text("source"));
     const std::string to = members.text("destination");
-    const bool to_queue = members.text("destination_type", "queue") == "queue";
+    const std::string kind = members.text("destination_type", "queue");
+    const bool to_queue = kind == "queue";
+    if (!to_queue && kind != "exchange" && !is_export_)
+      return invalid_definitions(path + ".destination_type must be 'queue' or 'exchange'");
     if (to_queue) {
       binding.set_queue(to);
     } else {
@@ -380,7 +481,7 @@ class RabbitReader {
     if (valid) {
       to_.definitions.bindings.push_back(std::move(binding));
     } else {
-      note(true, binding_text(binding) + where(*vhost), valid.message());
+      note_intended(binding_text(binding) + where(*vhost), valid.message());
     }
     return {};
   }
@@ -416,7 +517,7 @@ class RabbitReader {
     policy.set_is_operator(is_operator);
     policy.set_pattern(value.text("pattern"));
     policy.set_apply_to(value.text("apply-to", "all"));
-    policy.set_no_inherit(!value.boolean("inherit", false));
+    policy.set_no_inherit(!names.boolean("inherit", false));
     const FieldMap definition = settings_in(value, "definition");
     const std::optional<std::string> vhost = destination(names);
     SEGUE_RETURN_IF_ERROR(names.status());
@@ -439,8 +540,13 @@ class RabbitReader {
     }
     for (const std::string& key : value.field_names("definition")) {
       if (!is_policy_key(key, is_operator)) {
-        note(true, label,
-             fmt::format("its key '{}' is not supported and is ignored", printable(key)));
+        std::string text =
+            fmt::format("its key '{}' is not supported and is ignored", printable(key));
+        if (is_rabbitmq_policy_key(key)) {
+          note_intended(label, std::move(text));
+        } else {
+          note(true, label, std::move(text));
+        }
         continue;
       }
       (*policy.mutable_definition())[key] = definition.at(key);
@@ -459,6 +565,10 @@ class RabbitReader {
     user.set_name(members.text("name"));
     user.set_password_hash(members.text("password_hash", ""));
     const std::string hashing = members.text("hashing_algorithm", kHashings[0]);
+    // An export has an Argon2id hash as base64, and `segue user hash` prints it as text.
+    if (const auto decoded = base64_decode(user.password_hash());
+        decoded && hashing == kHashings.back())
+      user.set_password_hash(*decoded);
     const std::string password = members.text("password", "");
     const FieldMap limits = settings_in(members, "limits");
     std::vector<std::string> tags = members.tags();
@@ -472,7 +582,8 @@ class RabbitReader {
     if (plain) user.set_password_hash(hash_password(password));
     const bool compatible = plain || contains(kHashings, hashing);
     if (user.password_hash().empty() && password.empty()) {
-      note(false, label, "has no password, and can log in only with a client certificate");
+      if (to_.from_rabbitmq || !members.has("password_hash"))
+        note(false, label, "has no password, and can log in only with a client certificate");
     } else if (!compatible || !check_password_hash(user.password_hash())) {
       note(
           true, label,
@@ -481,7 +592,7 @@ class RabbitReader {
       left_out_users_.insert(user.name());
       return {};
     }
-    if (user.name() == kGuestUser) {
+    if (to_.from_rabbitmq && user.name() == kGuestUser) {
       note(false, label,
            "can log in only from a router's own host, unless security.allow_remote_guest is set");
     }
@@ -566,12 +677,13 @@ class RabbitReader {
       std::size_t number = value.size();
       if (name == "users" || name == "permissions" || name == "topic_permissions") {
         if (options_.from_vhost && number > 0) {
-          note(true, name, "are cluster-wide: use --all-vhosts to import them");
+          note_intended(name, "are cluster-wide: omit --from-vhost to import them");
         }
         continue;
       }
       if (name == "parameters") number = other_parameters_;
       if (number == 0) continue;
+      path_ = printable(name);
       note(true, printable(name),
            fmt::format("not supported by Segue ({} in the document)", number));
     }
@@ -584,10 +696,9 @@ class RabbitReader {
     for (const auto& [vhost, objects] : objects_of_) {
       names += fmt::format("{}{}'", names.empty() ? "'" : ", '", printable(vhost));
       if (vhost == wanted) continue;
-      note(true, fmt::format("virtual host '{}'", printable(vhost)),
-           fmt::format("has {}; use --from-vhost to import it instead of '{}', or --all-vhosts to "
-                       "import everything",
-                       counted(objects, "object"), printable(wanted)));
+      note_intended(fmt::format("virtual host '{}'", printable(vhost)),
+                    fmt::format("has {}; omit --from-vhost to import everything",
+                                counted(objects, "object")));
     }
     if (objects_of_.empty() || objects_of_.contains(wanted)) return {};
     return invalid_definitions(
@@ -598,6 +709,10 @@ class RabbitReader {
   const JsonValue& document_;
   const ReadDefinitionsOptions& options_;
   ReadDefinitions& to_;
+  /// True if a broker wrote the document, as opposed to a person or `segue definitions export`.
+  bool is_export_ = false;
+  std::string path_;  // of the item that is being read
+  Status refusal_;    // the first loss that Mode::kStrict does not accept
   std::set<Definitions::Key> left_out_exchanges_;
   std::set<Definitions::Key> left_out_queues_;
   std::set<std::string> left_out_users_;
@@ -621,7 +736,6 @@ std::string_view why_unsupported(std::string_view queue_argument) {
 
 Status read_rabbitmq_definitions(const JsonValue& document, const ReadDefinitionsOptions& options,
                                  ReadDefinitions& to) {
-  to.from_rabbitmq = true;
   return RabbitReader(document, options, to).read();
 }
 

@@ -12,7 +12,7 @@ inline Status invalid_definitions(std::string message) {
   return Status(Code::kInvalidConfig, std::move(message));
 }
 
-/// Converts a RabbitMQ definitions export and notes every adapted or skipped object in `to`.
+/// Converts a document in RabbitMQ's schema, and notes every adapted or skipped object in `to`.
 Status read_rabbitmq_definitions(const JsonValue& document, const ReadDefinitionsOptions& options,
                                  ReadDefinitions& to);
 

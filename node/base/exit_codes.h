@@ -16,7 +16,7 @@ enum ExitCode : int {
   kExitStorage = 71,      // I/O error, full disk or corrupt data
   /// The data directory is locked, belongs to another node, or is not a Segue data directory.
   kExitDataDirectory = 73,
-  kExitOutput = 74,  // standard output cannot be written
+  kExitOutput = 74,     // standard output cannot be written
   kExitPortTaken = 75,  // the service segue-server has given up waiting for a port
   kExitConfig = 78,
   kExitInterrupted = 130

@@ -41,11 +41,12 @@ Reply export_definitions(Call& call) {
         SEGUE_RETURN_IF_ERROR(add(permissions, permission_json(Users::with_user_name(granted))));
       for (const auto& topic : user.definition().topic_permissions())
         SEGUE_RETURN_IF_ERROR(add(topics, topic_permission_json(user.definition().name(), topic)));
-      return add(users, user_json(user.definition()));
+      return add(users, user_definition_json(user.definition()));
     };
     SEGUE_RETURN_IF_ERROR(each_user(session, {}, add_user));
-    SEGUE_RETURN_IF_ERROR(
-        each_vhost(session, {}, [&](const auto& vhost) { return add(vhosts, vhost_json(vhost)); }));
+    SEGUE_RETURN_IF_ERROR(each_vhost(session, {}, [&](const auto& vhost) {
+      return add(vhosts, labeled_vhost_json(vhost.definition()));
+    }));
     section("users", users);
     section("vhosts", vhosts);
     section("permissions", permissions);
@@ -57,7 +58,7 @@ Reply export_definitions(Call& call) {
         return add(exchanges, exchange_definition_json(session.vhost(), one));
       },
       [&](const auto& one) { return add(queues, queue_definition_json(one)); },
-      [&](const auto& one) { return add(bindings, binding_json(session.vhost(), one)); },
+      [&](const auto& one) { return add(bindings, binding_definition_json(session.vhost(), one)); },
       [&](const auto& one) {
         return one.is_operator() ? add(parameters, operator_policy_parameter_json(one))
                                  : add(policies, policy_json(one));
@@ -150,7 +151,7 @@ Status write_refusals(Call& call, const std::vector<DefinedObject>& objects, Jso
 Reply import_definitions(Call& call) {
   // The reader also accepts YAML, whose memory use body() could not estimate.
   SEGUE_RETURN_IF_ERROR(call.body().status());
-  ReadDefinitionsOptions options;
+  ReadDefinitionsOptions options{.mode = ReadDefinitionsOptions::Mode::kNoteLosses};
   if (call.has("vhost")) options.vhost = call["vhost"];
   // Reading can hash passwords, so first make sure that the caller is an administrator.
   SEGUE_RETURN_IF_ERROR(each_user(call.session, "", [](const auto&) { return Status(); }));

@@ -1160,7 +1160,7 @@ paths:
         "200": {$ref: "#/components/responses/Definitions"}
         default: {$ref: "#/components/responses/Error"}
     post:
-      summary: Import definitions in RabbitMQ's or Segue's JSON format
+      summary: Import definitions in RabbitMQ's format
       description: Stops at the first object that is refused. Repeating an import is safe.
       parameters: &with_skip_unsupported
         - {$ref: "#/components/parameters/skip_unsupported"}
@@ -2370,6 +2370,7 @@ components:
             type: object
             properties:
               component: {enum: [operator_policy]}
+              inherit: {type: boolean}
               vhost: {type: string}
               name: {type: string}
               value: {$ref: "#/components/schemas/Policy"}

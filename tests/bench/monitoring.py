@@ -54,7 +54,7 @@ def monitoring(cluster):
 
 def throughput(cluster, monitored):
     with monitoring(cluster) if monitored else contextlib.nullcontext():
-        report = cluster.segue("bench", "--seconds", f"{INTERVAL}s", "--consumers", 1, "--size", 1024, "--json")
+        report = cluster.segue("bench", "--for", f"{INTERVAL}s", "--consumers", 1, "--size", 1024, "--json")
     return json.loads(report)["consume_per_s"]
 
 

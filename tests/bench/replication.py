@@ -78,7 +78,7 @@ class Load:
     def __init__(self, cluster, seconds, *options):
         self._cluster = cluster
         self._process = cluster.spawn("bench", "--json", "--size", SIZE, "--durability", "sync", "--timeout", "2m",
-                                      "--seconds", f"{seconds}s", *options, stdout=subprocess.PIPE)
+                                      "--for", f"{seconds}s", *options, stdout=subprocess.PIPE)
 
     def wait_until_publishing(self):
         eventually(lambda: Scrape(self._cluster, "r1")("segue_router_confirmed_messages_total") > 0)

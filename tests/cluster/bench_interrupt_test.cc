@@ -15,8 +15,7 @@ TEST(BenchInterrupt, StopsWhileWaitingForConfirms) {
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const std::string router = "SEGUE_ROUTER=" + cluster.endpoint("r1");
-  Process bench("segue", {"bench", "--window", "1", "--seconds", "10m", "--timeout", "5s"},
-                {router});
+  Process bench("segue", {"bench", "--window", "1", "--for", "10m", "--timeout", "5s"}, {router});
   ASSERT_TRUE(eventually([&] {
     Process list("segue", {"queue", "list", "--json"}, {router});
     if (list.wait() != 0) return false;

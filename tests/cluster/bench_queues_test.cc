@@ -14,7 +14,7 @@ TEST(BenchQueues, DeclaresTheRequestedNumberOfQueues) {
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const std::string router = "SEGUE_ROUTER=" + cluster.endpoint("r1");
-  Process bench("segue", {"bench", "--queues", "3", "--rate", "10", "--seconds", "10m"}, {router});
+  Process bench("segue", {"bench", "--queues", "3", "--rate", "10", "--for", "10m"}, {router});
   EXPECT_TRUE(eventually([&] {
     Process list("segue", {"queue", "list"}, {router});
     // The table has a heading and one line per queue.

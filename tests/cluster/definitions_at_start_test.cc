@@ -23,17 +23,16 @@ class DefinitionsAtStart : public testing::Test {
   }
   void SetUp() override {
     std::filesystem::create_directories(cluster_.directory() + "/more");
-    write("more/b.json", R"({"segue_definitions": 2,
-      "vhosts": [{"name": "shop", "max_queues": 3}],
+    write("more/b.json", R"({"vhosts": [{"name": "shop", "limits": {"max-queues": 3}}],
       "exchanges": [{"name": "events", "vhost": "shop", "type": "fanout"}],
       "queues": [{"name": "orders", "vhost": "shop"}],
-      "bindings": [{"exchange": "events", "queue": "orders", "vhost": "shop"}]})");
+      "bindings": [{"source": "events", "destination": "orders", "vhost": "shop"}]})");
   }
   void write(const std::string& name, const std::string& text) const {
     std::ofstream(cluster_.directory() + "/" + name, std::ios::binary) << text;
   }
   static std::string queues(int count, const std::string& rest = {}) {
-    std::string text = "segue_definitions: 2\nqueues:\n" + rest;
+    std::string text = "queues:\n" + rest;
     for (int i = 0; i < count; ++i) text += "  - name: q" + std::to_string(i) + "\n";
     return text;
   }
@@ -129,12 +128,12 @@ TEST_F(DefinitionsAtStart, InvalidFileFailsLeaderStartupAndConfigCheck) {
           << node.stderr_text();
     }
   };
-  refused("segue_definitions: 2\nqueues: {\n", ":3:1: YAML syntax: ");
-  refused("segue_definitions: 2\nqueue: []\n", ": the document has an unknown member 'queue'");
-  refused("segue_definitions: 2\nqueues:\n  - {name: a, durable: 1}\n",
-          ": queues[0].durable is a number");
-  refused("segue_definitions: 2\nqueues:\n  - {name: a, arguments: {x-odd: 1}}\n",
-          ": queue 'a': the argument 'x-odd' is not known");
+  refused("queues: {\n", ":2:1: YAML syntax: ");
+  refused("queue: []\n", ": the document has an unknown member 'queue'");
+  refused("queues:\n  - {name: a, durable: 1}\n", ": queues[0].durable is a number");
+  refused(
+      "queues:\n  - {name: a, arguments: {x-odd: 1}}\n",
+      ": queues[0] cannot be imported as written: queue 'a': the argument 'x-odd' is not known");
   std::filesystem::remove(cluster_.directory() + "/a.yaml");
   Process gone("segue-node", {"--config", cluster_.config(), "--id", "n1"});
   EXPECT_EQ(gone.wait(), 78);

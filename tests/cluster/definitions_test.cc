@@ -122,21 +122,20 @@ std::vector<std::string> refusals(const std::string& output) {
 TEST_F(DefinitionsCommand, ReportsRefusedObjectsAndImportsTheRest) {
   Connection connection = cluster_.connect();
   ASSERT_TRUE(connection.admin().declare_queue("a"));
-  const std::string document = R"({"segue_definitions": 2, "queues": [
-    {"name": "a", "durable": false}, {"name": "b", "arguments": {"x-expires": -1}},
+  const std::string document = R"({"queues": [
+    {"name": "a", "durable": false}, 
     {"name": "c", "arguments": {"x-expires": 100000}}],
-    "bindings": [{"exchange": "amq.fanout", "queue": "c"}, {"exchange": "amq.fanout", "queue": "b"}]})";
+    "bindings": [{"source": "amq.fanout", "destination": "c"}, {"source": "amq.fanout", "destination": "b"}]})";
   const CommandResult dry_run = run({"import", "--dry-run"}, document);
   EXPECT_EQ(dry_run.code, 1);
   EXPECT_FALSE(connection.admin().find_queue("c"));
   const CommandResult imported = run({"import"}, document);
   EXPECT_EQ(imported.code, 1);
   EXPECT_NE(imported.out.find("refused   queue 'a'"), std::string::npos) << imported.out;
-  EXPECT_NE(imported.out.find("refused   queue 'b'"), std::string::npos) << imported.out;
   EXPECT_NE(imported.out.find("refused   binding"), std::string::npos) << imported.out;
   EXPECT_EQ(refusals(dry_run.out), refusals(imported.out));
   EXPECT_TRUE(connection.admin().find_queue("c"));
-  const std::string changed = R"({"segue_definitions": 2, "queues": [
+  const std::string changed = R"({"queues": [
     {"name": "c", "arguments": {"x-expires": 200000}}]})";
   EXPECT_EQ(run({"import", "--dry-run"}, changed).code, 1);
   EXPECT_EQ(run({"import"}, changed).code, 1);
@@ -147,17 +146,16 @@ TEST_F(DefinitionsCommand, ReportsRefusedObjectsAndImportsTheRest) {
       << updated.out;
   cluster_.kill("n1");  // the catalog's leader
   const CommandResult stopped =
-      run({"import", "--timeout", "2s"},
-          R"({"segue_definitions": 2, "queues": [{"name": "d"}, {"name": "e"}]})");
+      run({"import", "--timeout", "2s"}, R"({"queues": [{"name": "d"}, {"name": "e"}]})");
   EXPECT_NE(stopped.code, 0);
   EXPECT_EQ(stopped.out.find("refused   "), std::string::npos) << stopped.out;
-  EXPECT_EQ(run({"import"}, "{\"segue_definitions\": 2, \"queue\": []}").code, 64);
+  EXPECT_EQ(run({"import"}, "{\"queue\": []}").code, 64);
   EXPECT_EQ(run({"import", "/does/not/exist"}).code, 74);
 }
 
 TEST_F(DefinitionsCommand, ReplacesAnExistingPolicyOnlyWithUpdate) {
   const auto policy = [](int length) {
-    return R"({"segue_definitions": 2, "policies": [{"name": "p", "pattern": "^a", "definition": {"max-length": )" +
+    return R"({"policies": [{"name": "p", "pattern": "^a", "definition": {"max-length": )" +
            std::to_string(length) + "}}]}";
   };
   EXPECT_EQ(run({"import"}, policy(10)).code, 0);
@@ -211,14 +209,13 @@ TEST_F(DefinitionsCommand, RoundTripsAllVirtualHosts) {
 }
 
 TEST_F(DefinitionsCommand, RefusesOnlyObjectsBeyondTheVhostLimit) {
-  const std::string document = R"({"segue_definitions": 2,
-    "vhosts": [{"name": "small", "max_queues": 2}],
+  const std::string document = R"({"vhosts": [{"name": "small", "limits": {"max-queues": 2}}],
     "exchanges": [{"name": "e", "vhost": "small", "type": "fanout"}],
     "queues": [{"name": "a", "vhost": "small"}, {"name": "b", "vhost": "small"},
                {"name": "c", "vhost": "small"}, {"name": "d", "vhost": "small"},
                {"name": "lost", "vhost": "nowhere"}],
-    "bindings": [{"exchange": "e", "queue": "a", "vhost": "small"},
-                 {"exchange": "e", "queue": "d", "vhost": "small"}]})";
+    "bindings": [{"source": "e", "destination": "a", "vhost": "small"},
+                 {"source": "e", "destination": "d", "vhost": "small"}]})";
   const CommandResult dry_run = run({"import", "--dry-run"}, document);
   const CommandResult imported = run({"import"}, document);
   EXPECT_EQ(imported.code, 1) << imported.error;
@@ -244,11 +241,10 @@ TEST_F(DefinitionsCommand, ImportsOneOrAllRabbitMqVirtualHosts) {
     "exchanges": [{"name": "later", "vhost": "shop", "type": "x-delayed-message",
                    "arguments": {"x-delayed-type": "topic"}}]})";
   EXPECT_EQ(run({"import", "--from-vhost", "/"}, document).code, 1);  // leaves out "shop"
-  EXPECT_EQ(run({"import", "--all-vhosts", "--from-vhost", "/"}, document).code, 64);
   const CommandResult imported = run({"import"}, document);
   EXPECT_EQ(imported.code, 0) << imported.error;
   EXPECT_NE(imported.out.find("3 created, 0 changed, 2 equal"), std::string::npos) << imported.out;
-  EXPECT_EQ(run({"diff", "--all-vhosts"}, document).code, 0);
+  EXPECT_EQ(run({"diff"}, document).code, 0);
 }
 
 TEST_F(DefinitionsCommand, VhostAndPolicyCommandsReportChanges) {

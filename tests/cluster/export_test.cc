@@ -164,9 +164,9 @@ TEST_F(Export, ReportsAMissingQueueAndPublishesNothing) {
   EXPECT_NE(nowhere.err.find("nowhere"), std::string::npos) << nowhere.err;
   // Without a queue argument, the import targets the queue that was exported.
   EXPECT_EQ(segue({"import"}, result.out).code, 0);
-  EXPECT_EQ(segue({"import", "--route"}, result.out).code, 0);
+  EXPECT_EQ(segue({"import", "--original-exchange"}, result.out).code, 0);
   EXPECT_EQ(connection_->admin().queue_status("q").value().ready, 30u);
-  EXPECT_EQ(segue({"import", "q", "--route"}, result.out).code, 64);
+  EXPECT_EQ(segue({"import", "q", "--original-exchange"}, result.out).code, 64);
 }
 
 TEST_F(Export, RemovesNothingThatCouldNotBeWritten) {

@@ -131,12 +131,12 @@ TEST_F(JsonFields, OnlineCommandsMatchTheDocumentation) {
   expect_documented("status --json", {{"status", "--json"}});
   expect_documented(
       "rebalance --json, cluster apply --json, shard move --json, node add|drain|remove --json",
-      {{"rebalance", "--plan", "--json"}});
+      {{"rebalance", "--dry-run", "--json"}});
   expect_documented("top --json", {{"top", "--json"}});
   expect_documented("move --json", {{"move", "q", "--to-queue", "other", "--dry-run", "--json"}});
   expect_documented(
-      "purge --json, queue cancel-delayed --json",
-      {{"purge", "q", "--json"}, {"queue", "cancel-delayed", "q", "--all", "--json"}});
+      "queue purge --json, queue cancel-delayed --json",
+      {{"queue", "purge", "q", "--json"}, {"queue", "cancel-delayed", "q", "--all", "--json"}});
 }
 
 TEST_F(JsonFields, MaintenanceCommandsMatchTheDocumentation) {

@@ -210,8 +210,7 @@ TEST(LostCatalog, NewRouterDoesNotTrustAnEmptyLeader) {
 TEST(LostCatalog, RecreatedCatalogIsNotMistakenForTheOriginal) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4, .yaml = "definitions: made.yaml\n"});
   const auto define = [&](const std::string& queues) {
-    std::ofstream(cluster.directory() + "/made.yaml")
-        << "segue_definitions: 2\nqueues: [" << queues << "]\n";
+    std::ofstream(cluster.directory() + "/made.yaml") << "queues: [" << queues << "]\n";
   };
   define("{name: g}, {name: h}");
   cluster.start_all();

@@ -80,8 +80,8 @@ TEST_F(PlacementCommands, RebalanceFillsAnAddedNode) {
   const auto adding = begin({"node", "add", "n3", cluster_.endpoint("n3"), "--wait"}, "waiting");
   cluster_.start("n3");
   ASSERT_EQ(adding->wait(kLong), 0) << adding->stderr_text();
-  expect({"rebalance", "--plan"}, 0, "move 2 shards");
-  expect({"node", "drain", "n1", "--plan"}, 0, "move 3 shards");
+  expect({"rebalance", "--dry-run"}, 0, "move 2 shards");
+  expect({"node", "drain", "n1", "--dry-run"}, 0, "move 3 shards");
   expect({"rebalance", "--cancel"}, 0, "Nothing to do");
   EXPECT_EQ(counts(), "n1:3 n2:3 n3:0 ");
   expect({"rebalance", "--apply", "--wait", "--json"}, 0, R"("state":"done")");
@@ -91,7 +91,7 @@ TEST_F(PlacementCommands, RebalanceFillsAnAddedNode) {
 TEST_F(PlacementCommands, ApplyReplacesTheCatalogLeader) {
   cluster_.configure("n3");
   cluster_.unconfigure("n1");
-  expect({"cluster", "apply", cluster_.config(), "--plan"}, 0, "drain node n1\nmove 3 shards");
+  expect({"cluster", "apply", cluster_.config(), "--dry-run"}, 0, "drain node n1\nmove 3 shards");
   EXPECT_EQ(counts(), "n1:3 n2:3 ");
   cluster_.start("n3");
   expect({"cluster", "apply", cluster_.config(), "--wait"}, 0, "remove node n1");

@@ -159,7 +159,7 @@ TEST_F(SegueTool, ReportsWhetherACommandChangedAnything) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
   ASSERT_EQ(run({"publish", "--queue", "q", "--body", "1"}).code, 0);
   EXPECT_EQ(run({"queue", "purge", "q"}).out, "1 message purged from q\n");
-  EXPECT_EQ(run({"purge", "q"}).out, "0 messages purged from q\n");
+  EXPECT_EQ(run({"queue", "purge", "q"}).out, "0 messages purged from q\n");
   ASSERT_EQ(run({"publish", "--queue", "q", "--body", "1"}).code, 0);
   EXPECT_EQ(run({"queue", "delete", "q"}).out, "queue q deleted with 1 message\n");
 }
@@ -257,7 +257,7 @@ TEST_F(SegueTool, CompletesPositionalArguments) {
   for (const char* line :
        {"segments o", "gc run o", "gc status o", "gc pause --json o", "gc resume o", "consume o",
         "get o", "queue show --timeout 1s o", "queue show --timeout = 1s o", "queue delete x o",
-        "binding create amq.topic o", "binding create -k key amq.topic o", "browse --max 1 o"}) {
+        "binding create amq.topic o", "binding create -k key amq.topic o", "browse --count 1 o"}) {
     EXPECT_EQ(complete(line), "1|only") << line;
   }
   EXPECT_EQ(complete("binding create amq.to"), "1|amq.topic");
@@ -417,7 +417,7 @@ TEST_F(SegueTool, ShowsTheStatusOfOneMember) {
 TEST_F(SegueTool, ReportsThePurgedMessageCount) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
   ASSERT_EQ(run({"publish", "--queue", "q", "--body", "x"}).code, 0);
-  EXPECT_EQ(run({"purge", "q", "--json"}).out, "{\"queue\":\"q\",\"messages\":1}\n");
+  EXPECT_EQ(run({"queue", "purge", "q", "--json"}).out, "{\"queue\":\"q\",\"messages\":1}\n");
 }
 
 TEST_F(SegueTool, ReportsQueuesWithPausedGc) {

@@ -41,8 +41,7 @@ TEST_F(SegueUp, IsNotReadyWhenAnotherClusterAnswersAtItsEndpoint) {
 TEST_F(SegueUp, AppliesDefinitionsAndReportsDifferences) {
   const std::string router = "ipc://" + directory_.path() + "/r1";
   const std::string file = config("endpoint: '" + router + "'", directory_.path() + "/data");
-  const std::string document =
-      directory_.write("definitions.yaml", "segue_definitions: 2\nqueues:\n  - name: jobs\n");
+  const std::string document = directory_.write("definitions.yaml", "queues:\n  - name: jobs\n");
   const std::vector<std::string> command = {"up",    "-c", file, "-d", logs(), "--definitions",
                                             document};
   {
@@ -54,8 +53,7 @@ TEST_F(SegueUp, AppliesDefinitionsAndReportsDifferences) {
     EXPECT_TRUE(connection.admin().find_queue("jobs"));
     EXPECT_EQ(up.terminate(), 0);
   }
-  directory_.write("definitions.yaml",
-                   "segue_definitions: 2\nqueues:\n  - {name: jobs, auto_delete: true}\n");
+  directory_.write("definitions.yaml", "queues:\n  - {name: jobs, auto_delete: true}\n");
   Process up("segue", command);
   ASSERT_TRUE(up.wait_for_stdout("READY")) << up.stderr_text();
   EXPECT_NE(up.stderr_text().find("auto_delete is false, wanted true"), std::string::npos)
@@ -66,7 +64,7 @@ TEST_F(SegueUp, AppliesDefinitionsAndReportsDifferences) {
 TEST_F(SegueUp, RefusesInvalidDefinitions) {
   const std::string file =
       config("endpoint: 'ipc://" + directory_.path() + "/r1'", directory_.path() + "/data");
-  const std::string document = directory_.write("definitions.json", "{\"segue_definitions\": 2,}");
+  const std::string document = directory_.write("definitions.json", "{\"queues\": [],}");
   Process up("segue", {"up", "-c", file, "-d", logs(), "--definitions", document});
   EXPECT_EQ(up.wait(), 64) << up.stderr_text();
   EXPECT_NE(up.stderr_text().find(document + ": not valid JSON"), std::string::npos)

@@ -242,8 +242,55 @@ def test_rabbitmq_accepts_the_definitions_of_a_cluster_that_it_has_never_seen(ra
         exported = fetch(api, "GET", "/api/definitions", login=GUEST).json
         assert {queue["name"]: queue["arguments"]["x-queue-type"] for queue in exported["queues"]} == {
             "default": "quorum", "classic": "classic", "quorum": "quorum", "stream": "stream"}
-        assert [len(exported[section]) for section in ("bindings", "policies", "topic_permissions")] == [4, 1, 1]
+        assert [len(exported[section]) for section in ("policies", "topic_permissions")] == [1, 1]
+        # Each queue still holds its moved message, so its private exchange stays.
+        assert sorted(binding["source"] for binding in exported["bindings"]) == sorted(
+            ["amq.headers"] * 4 + [f"{queue}.segue-moved.amq.headers" for queue in queues])
         assert Connection(address, vhost="shop").channel().get("classic").body == b"1"
+
+
+@pytest.mark.parametrize("exporter", ["api", "cli"])
+def test_rabbitmq_and_segue_import_each_others_exports(rabbitmq, segue, exporter):
+    management_port = reserve_port()
+
+    def call(method, path, body=None):
+        response = fetch(f"127.0.0.1:{management_port}", method, "/api/" + path, body,
+                         {"Content-Type": "application/json"}, GUEST)
+        assert response.status < 300, response
+        return response
+
+    with rabbitmq(management_port=management_port), segue() as cluster:
+        shop, policy = {"vhost": "shop"}, {"pattern": "", "definition": {"max-length": 9}}
+        cluster.api("POST", "definitions", {
+            "vhosts": [{"name": "shop", "description": "text", "tags": ["a"], "default_queue_type": "quorum",
+                        "limits": {"max-queues": 9, "max-bytes": 1 << 30}}],
+            "users": [{"name": "app", "password": "app", "tags": ["management"], "limits": {"max-channels": 9}}],
+            "permissions": [shop | {"user": "app", "read": ".*"}],
+            "topic_permissions": [shop | {"user": "app", "exchange": "e", "write": "^a", "read": ""}],
+            "policies": [shop | policy | {"name": "p", "inherit": True}],
+            "parameters": [shop | {"name": "o", "inherit": True, "component": "operator_policy", "value": policy}],
+            "exchanges": [shop | {"name": "e", "type": "topic"}],
+            "queues": [shop | {"name": "q", "arguments": {"x-fair": True}}],
+            "bindings": [shop | {"source": "amq.topic", "destination": name, "destination_type": kind}
+                         for name, kind in (("q", "queue"), ("e", "exchange"))]})
+        if exporter == "api":
+            everything, one = cluster.get("definitions"), cluster.get("definitions/shop")
+        else:
+            everything, one = (json.loads(cluster.segue("definitions", "export", *options))
+                               for options in (["--all-vhosts"], ["--vhost", "shop"]))
+        # RabbitMQ cannot check an Argon2id hash, so importing its own administrator would lock the test out.
+        everything["users"] = [user for user in everything["users"] if user["name"] != "guest"]
+        call("POST", "definitions", everything)
+        call("PUT", "vhosts/copy", {})
+        call("POST", "definitions/copy", one)
+        for vhost in "shop", "copy":
+            exported = call("GET", f"definitions/{vhost}").json
+            sections = "queues", "exchanges", "bindings", "policies", "parameters"
+            assert [len(exported[section]) for section in sections] == [1, 1, 2, 1, 1]
+        assert call("GET", "users/app/topic-permissions").json[0]["write"] == "^a"
+        cluster.api("PUT", "vhosts/copy")
+        cluster.segue("definitions", "import", "--vhost", "copy", stdin=json.dumps(exported))
+        cluster.api("POST", "definitions?dry_run=true", call("GET", "definitions").json, 200)
 
 
 def test_gets_on_rabbitmq_count_as_a_consumer(rabbitmq, segue):

@@ -36,7 +36,7 @@ TEST_F(Browse, Line23AcceptsAFilterAStartPositionAndALimit) {
       segue({"browse", "q", "--filter", "header.odd=1", "--after", "2", "--headers-only"}).out,
       "#4  key q  1 B  {\"headers\":{\"odd\":1}}\n#6  key q  1 B  {\"headers\":{\"odd\":1}}\n");
   EXPECT_EQ(
-      segue({"browse", "q", "--max", "1", "--ndjson"}).out,
+      segue({"browse", "q", "--count", "1", "--ndjson"}).out,
       "{\"queue\":\"q\",\"position\":\"1\",\"exchange\":\"\",\"routing_key\":\"q\",\"properties\":"
       "{\"headers\":{\"odd\":0}},\"payload_bytes\":1,\"payload\":\"0\",\"payload_encoding\":"
       "\"string\"}\n");

@@ -85,7 +85,7 @@ TEST_F(Move, Line32SkippedMessagesKeepTheirPositionAndDeliveryCount) {
   ASSERT_NO_FATAL_FAILURE(publish_numbers("work", 30));
   reject_all("work");
   const CommandResult moved = segue({"move", "work-dlq", "--filter", "header.odd=1", "--filter",
-                                     "reason=rejected", "--max", "5"});
+                                     "reason=rejected", "--count", "5"});
   EXPECT_EQ(moved.code, 0) << moved.err;
   EXPECT_EQ(take("work"), (Bodies{"1", "3", "5", "7", "9"}));
   wait_for_ready("work-dlq", 25);

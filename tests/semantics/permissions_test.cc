@@ -266,7 +266,7 @@ TEST_F(Permissions, Line05CliManagesUsersAndLogsIn) {
   EXPECT_EQ(unseen.wait(kLong), 74) << unseen.stderr_text();
   EXPECT_EQ(as_ann({"user", "list", "--json"}).out, list.out);
   std::ofstream(cluster().directory() + "/may.json")
-      << R"({"segue_definitions": 2, "permissions": [{"user": "shop", "read": "new"}]})";
+      << R"({"permissions": [{"user": "shop", "read": "new"}]})";
   EXPECT_EQ(as_ann({"definitions", "import", cluster().directory() + "/may.json"}).code, 1);
   EXPECT_EQ(as_ann({"user", "list", "--json"}).out, list.out);
 

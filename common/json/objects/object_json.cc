@@ -12,7 +12,6 @@
 #include "common/catalog/user_tags.h"
 #include "common/crypto/base64.h"
 #include "common/crypto/password.h"
-#include "common/definitions/definitions.h"
 #include "common/monitoring/cluster_health.h"
 #include "common/proto_helpers/throttle.h"
 
@@ -55,11 +54,10 @@ void write_stream(JsonWriter& json, const v1::StreamDescription& stream) {
   json.end_object().end_object();
 }
 
-/// Writes a policy's members, except for its virtual host and name.
+/// Writes a policy's members, except for its virtual host, its name and `inherit`.
 JsonWriter& write_policy_value(JsonWriter& json, const v1::PolicyDefinition& policy) {
   json.field("pattern", policy.pattern()).field("apply-to", policy.apply_to());
   write_fields(json.key("definition"), policy.definition());
-  if (!policy.no_inherit()) json.field("inherit", true);
   return json.field("priority", policy.priority());
 }
 
@@ -71,6 +69,14 @@ JsonWriter& write_limits(JsonWriter& json, const Limits& limits, const Definitio
     if (const auto value = limit.of(definition)) json.field(limit.api_name, *value);
   }
   return json.end_object();
+}
+
+/// Returns the metadata, with the two members that RabbitMQ always has.
+FieldMap labels_of(const v1::VhostDefinition& vhost) {
+  FieldMap labels = vhost.metadata().fields();
+  if (!labels.contains("description")) labels["description"].set_string_value("");
+  if (!labels.contains("tags")) labels["tags"].mutable_array_value();
+  return labels;
 }
 
 void write_counter(JsonWriter& json, const std::string& name, std::uint64_t count, double rate) {
@@ -189,32 +195,40 @@ std::string properties_key(const std::string& routing_key, const FieldMap& argum
 
 std::string policy_json(const v1::PolicyDefinition& policy) {
   JsonWriter json;
-  json.begin_object().field("vhost", policy.vhost()).field("name", policy.name());
+  write_vhost(json.begin_object(), policy.vhost()).field("name", policy.name());
+  if (!policy.no_inherit()) json.field("inherit", true);
   return write_policy_value(json, policy).end_object().take();
 }
 
 std::string operator_policy_parameter_json(const v1::PolicyDefinition& policy) {
   JsonWriter json;
-  json.begin_object().field("vhost", policy.vhost()).field("name", policy.name());
+  write_vhost(json.begin_object(), policy.vhost()).field("name", policy.name());
+  // RabbitMQ refuses an unknown member of the value, but ignores one next to it.
+  if (!policy.no_inherit()) json.field("inherit", true);
   json.field("component", "operator_policy").key("value").begin_object();
   return write_policy_value(json, policy).end_object().end_object().take();
 }
 
-std::string vhost_json(const v1::VhostDescription& vhost) {
-  const v1::VhostDefinition& definition = vhost.definition();
-  FieldMap labels = definition.metadata().fields();
-  if (!labels.contains("description")) labels["description"].set_string_value("");
-  if (!labels.contains("tags")) labels["tags"].mutable_array_value();
+std::string vhost_definition_json(const v1::VhostDefinition& vhost) {
   JsonWriter json;
-  json.begin_object().field("name", definition.name());
+  write_fields(json.begin_object().field("name", vhost.name()).key("metadata"), labels_of(vhost));
+  return write_limits(json.key("limits"), kVhostLimits, vhost).end_object().take();
+}
+
+std::string labeled_vhost_json(const v1::VhostDefinition& vhost) {
+  JsonWriter json = extend_object(vhost_definition_json(vhost));
+  const FieldMap labels = labels_of(vhost);
   for (const char* label : {"description", "tags", "default_queue_type"}) {
     if (labels.contains(label)) write_field(json.key(label), labels.at(label));
   }
-  write_fields(json.key("metadata"), labels);
+  return json.end_object().take();
+}
+
+std::string vhost_json(const v1::VhostDescription& vhost) {
+  JsonWriter json = extend_object(labeled_vhost_json(vhost.definition()));
   json.field("tracing", false).field("queues", vhost.queues());
   json.field("exchanges", vhost.exchanges()).field("bindings", vhost.bindings());
-  json.field("connections", vhost.sessions()).key("limits");
-  return write_limits(json, kVhostLimits, definition).end_object().take();
+  return json.field("connections", vhost.sessions()).end_object().take();
 }
 
 std::string vhost_limits_json(const v1::VhostDefinition& vhost) {
@@ -229,6 +243,12 @@ std::string user_json(const v1::UserDefinition& user) {
   return json.field("hashing_algorithm", hashing_algorithm(user.password_hash()))
       .end_object()
       .take();
+}
+
+std::string user_definition_json(v1::UserDefinition user) {
+  if (!is_legacy_hash(user.password_hash()))
+    user.set_password_hash(base64_encode(user.password_hash()));
+  return user_json(user);
 }
 
 std::string user_json_without_hash(const v1::UserDefinition& user) {
@@ -253,7 +273,9 @@ std::string permission_json(const v1::PermissionDefinition& permission) {
 
 std::string topic_permission_json(const std::string& user, const v1::TopicPermission& topic) {
   JsonWriter json;
-  return write_topic_permission(json.begin_object().field("user", user), topic).end_object().take();
+  json.begin_object().field("user", user).field("vhost", topic.vhost());
+  json.field("exchange", topic.exchange()).field("write", topic.write());
+  return json.field("read", topic.read()).end_object().take();
 }
 
 std::string channel_name(const v1::SessionDescription& connection, std::uint32_t number) {

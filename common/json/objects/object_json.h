@@ -16,11 +16,16 @@ namespace segue {
 /// The RabbitMQ release whose API this one follows. Tools select features by it.
 inline constexpr const char* kRabbitMqVersion = "4.2.0";
 
+/// Writes the member `vhost`, unless `vhost` is empty, as it is in the export of one virtual host.
+inline JsonWriter& write_vhost(JsonWriter& json, const std::string& vhost) {
+  return vhost.empty() ? json : json.field("vhost", vhost);
+}
+
 /// Returns only the fields that define the queue.
 template <typename Queue>
 std::string queue_definition_json(const Queue& queue) {
   JsonWriter json;
-  json.begin_object().field("name", queue.name()).field("vhost", queue.vhost());
+  write_vhost(json.begin_object().field("name", queue.name()), queue.vhost());
   json.field("durable", queue.durable()).field("auto_delete", queue.auto_delete());
   return json.key("arguments").raw(json_of(queue.arguments())).end_object().take();
 }
@@ -33,7 +38,7 @@ std::string setting_json(const v1::EffectiveSetting& setting);
 template <typename Exchange>
 std::string exchange_definition_json(const std::string& vhost, const Exchange& exchange) {
   JsonWriter json;
-  json.begin_object().field("name", exchange.name()).field("vhost", vhost);
+  write_vhost(json.begin_object().field("name", exchange.name()), vhost);
   json.field("type", exchange.type()).field("durable", exchange.durable());
   json.field("auto_delete", exchange.auto_delete()).field("internal", exchange.internal());
   return json.key("arguments").raw(json_of(exchange.arguments())).end_object().take();
@@ -46,15 +51,20 @@ std::string exchange_json(const std::string& vhost, const v1::ExchangeDescriptio
 std::string percent_encode(std::string_view text);
 /// Returns the key that identifies a binding among those with the same source and destination.
 std::string properties_key(const std::string& routing_key, const FieldMap& arguments);
+/// Returns only the fields that define the binding.
 template <typename Binding>
-std::string binding_json(const std::string& vhost, const Binding& binding) {
+std::string binding_definition_json(const std::string& vhost, const Binding& binding) {
   const bool to_queue = binding.to_exchange().empty();
   JsonWriter json;
-  json.begin_object().field("source", binding.exchange()).field("vhost", vhost);
+  write_vhost(json.begin_object().field("source", binding.exchange()), vhost);
   json.field("destination", to_queue ? binding.queue() : binding.to_exchange());
   json.field("destination_type", to_queue ? "queue" : "exchange");
   json.field("routing_key", binding.routing_key());
-  json.key("arguments").raw(json_of(binding.arguments()));
+  return json.key("arguments").raw(json_of(binding.arguments())).end_object().take();
+}
+template <typename Binding>
+std::string binding_json(const std::string& vhost, const Binding& binding) {
+  JsonWriter json = extend_object(binding_definition_json(vhost, binding));
   json.field("properties_key", properties_key(binding.routing_key(), binding.arguments()));
   return json.end_object().take();
 }
@@ -62,9 +72,16 @@ std::string binding_json(const std::string& vhost, const Binding& binding) {
 std::string policy_json(const v1::PolicyDefinition& policy);
 /// Returns an operator policy as an entry of `parameters` in a definitions document.
 std::string operator_policy_parameter_json(const v1::PolicyDefinition& policy);
+/// Returns only the fields that define the virtual host, as `rabbitmqctl` exports them.
+std::string vhost_definition_json(const v1::VhostDefinition& vhost);
+/// Also repeats the metadata as separate fields, as the management API exports them.
+std::string labeled_vhost_json(const v1::VhostDefinition& vhost);
+/// Also returns the numbers of objects and connections.
 std::string vhost_json(const v1::VhostDescription& vhost);
 std::string vhost_limits_json(const v1::VhostDefinition& vhost);
 std::string user_json(const v1::UserDefinition& user);
+/// Differs from user_json() in that an Argon2id hash is base64 too, or RabbitMQ would refuse it.
+std::string user_definition_json(v1::UserDefinition user);
 std::string user_json_without_hash(const v1::UserDefinition& user);
 std::string user_limits_json(const v1::UserDefinition& user);
 std::string permission_json(const v1::PermissionDefinition& permission);

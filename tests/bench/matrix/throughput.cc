@@ -68,8 +68,8 @@ Result<json> run_broker(const BenchmarkOptions& options, const std::string& bina
     if (std::chrono::steady_clock::now() > deadline) return ready.status();
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
   }
-  load.insert(load.begin(), {"bench", "--seconds", fmt::format("{}s", options.seconds),
-                             "--durability", "sync", "--router", router});
+  load.insert(load.begin(), {"bench", "--for", fmt::format("{}s", options.seconds), "--durability",
+                             "sync", "--router", router});
   return run_program(options, segue, load);
 }
 

@@ -36,7 +36,6 @@ struct Parsed {
     options.size(bytes, {"size", 's', "BYTES", "bytes"}, 0, 1u << 20);
     options.duration(time, {"time", 't', "TIME", "how long"});
     options.text(key, {"key", 'k', "KEY", "the key"});
-    options.alias("key", "routing-key");
     options.choice(kind, {"kind", 0, "KIND", "which"}, {"tcp", "ipc"});
     options.text(body, {"body", 'b', "TEXT", "the body"});
     options.list(routers, {"router", 'r', "ENDPOINT", "a router"});
@@ -79,12 +78,6 @@ TEST(OptionTable, TreatsPlainDurationAsSeconds) {
   Parsed parsed;
   ASSERT_TRUE(parsed.parse({"--time", "3", "q"}));
   EXPECT_EQ(parsed.time, milliseconds(3000));
-}
-
-TEST(OptionTable, AcceptsAlias) {
-  Parsed parsed;
-  ASSERT_TRUE(parsed.parse({"--routing-key", "a.b", "q"}));
-  EXPECT_EQ(parsed.key, "a.b");
 }
 
 TEST(OptionTable, CollectsRepeatedOptionsAndArguments) {
@@ -187,7 +180,6 @@ TEST(OptionTable, GeneratesUsageAndHelp) {
   EXPECT_NE(help.find("  -n, --count N"), std::string::npos);
   EXPECT_NE(help.find("      --kind KIND"), std::string::npos);
   EXPECT_NE(help.find("how many"), std::string::npos);
-  EXPECT_EQ(help.find("routing-key"), std::string::npos);
 }
 
 TEST(DurabilityOption, AcceptsSyncOrAnInterval) {

@@ -33,11 +33,6 @@ TEST(Ndjson, ReadsAMessage) {
   EXPECT_EQ(message->header.properties.headers.at("n"), client::Value(1));
 }
 
-TEST(Ndjson, ReadsTheLinesOfCommitEc17856e) {
-  EXPECT_EQ(parse_message(R"({"queue":"q","place":3,"body_bytes":2,"body":"hi"})", {})->body, "hi");
-  EXPECT_EQ(parse_message(R"({"queue":"q","body_base64":"/w=="})", {})->body, "\xFF");
-}
-
 TEST(Ndjson, RoundTripsAMessage) {
   client::Properties properties;
   properties.message_id = "m1";

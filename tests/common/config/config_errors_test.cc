@@ -52,10 +52,9 @@ TEST(ConfigErrors, AKeyThatLooksLikeAPathIsUnknown) {
   EXPECT_THAT(error_of(with("\"\": 1\n")), HasSubstr("key '': unknown key"));
 }
 
-TEST(ConfigErrors, ATlsKeyMayHaveOnlyOneOfItsNames) {
-  EXPECT_THAT(error_of(with("http: {key_file: a}\ntls: {key_file: b}\n")),
-              HasSubstr("key 'tls.key_file': duplicate key; line 8 sets it under another name"));
-  EXPECT_THAT(error_of(with("amqp: {require_client_certificate: true}\n")),
+TEST(ConfigErrors, TlsKeysBelongToTheirOwnSection) {
+  EXPECT_THAT(error_of(with("http: {ciphers: a}\n")), HasSubstr("key 'http.ciphers': unknown key"));
+  EXPECT_THAT(error_of(with("tls: {require_client_certificate: true}\n")),
               HasSubstr("key 'tls.require_client_certificate': requires tls.client_ca_file"));
 }
 

@@ -59,16 +59,16 @@ TEST(YamlText, DefinitionsErrorsNameTheFileOnce) {
   EXPECT_EQ(error("a: 1\nb: &x 1\n"),
             "bad.yaml:2:4: anchors (&name) are not supported; write the value out");
   EXPECT_EQ(error("a: 1\nb: 2\n]\n").find("bad.yaml:3:1: YAML syntax: "), 0u);
-  EXPECT_EQ(error("segue_definitions: 3\n").find("bad.yaml: segue_definitions is not 1"), 0u);
+  EXPECT_EQ(error("queues: 3\n").find("bad.yaml: queues is a number"), 0u);
   EXPECT_EQ(error("{").find("bad.yaml: "), 0u);
 }
 
 TEST(YamlText, JsonAndYamlDefinitionsAreEquivalent) {
   const auto created = read_definitions(
-      R"({"segue_definitions": 2, "exchanges": [{"name": "events \"1\"", "type": "topic"}],
+      R"({"exchanges": [{"name": "events \"1\"", "type": "topic"}],
           "queues": [{"name": "5", "arguments": {"x-max-priority": 5, "x-overflow": "drop-head"}},
                      {"name": "\u00e4"}],
-          "bindings": [{"exchange": "events \"1\"", "queue": "5", "routing_key": "*.#",
+          "bindings": [{"source": "events \"1\"", "destination": "5", "routing_key": "*.#",
                         "arguments": {"x": null}}]})",
       {});
   ASSERT_TRUE(created) << created.status().message();
@@ -77,7 +77,7 @@ TEST(YamlText, JsonAndYamlDefinitionsAreEquivalent) {
   const auto read = read_definitions(yaml, {});
   ASSERT_TRUE(read) << yaml << read.status().message();
   EXPECT_EQ(definitions_json(read->definitions), definitions_json(definitions));
-  const auto wrong = read_definitions("segue_definitions: 2\nqueues: 3\n", {});
+  const auto wrong = read_definitions("queues: 3\n", {});
   EXPECT_FALSE(wrong);
 }
 

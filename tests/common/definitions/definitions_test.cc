@@ -52,16 +52,16 @@ constexpr char kRabbit[] = R"({
   ]
 })";
 
-constexpr char kSome[] = R"({"segue_definitions": 2,
-  "exchanges": [{"name": "events \"1\"", "type": "topic", "internal": true,
+constexpr char kSome[] =
+    R"({"exchanges": [{"name": "events \"1\"", "type": "topic", "internal": true,
                  "arguments": {"alternate-exchange": "lost"}}],
   "queues": [{"name": "q", "durable": false, "auto_delete": true,
               "arguments": {"x-max-priority": 5}}, {"name": "\u00e4"}],
-  "policies": [{"name": "p", "pattern": "^q", "apply_to": "queues", "priority": -3,
+  "policies": [{"name": "p", "pattern": "^q", "apply-to": "queues", "priority": -3,
                 "definition": {"max-length": 5}}],
   "bindings": [
-    {"exchange": "events \"1\"", "queue": "q", "routing_key": "a.*", "arguments": {"x": null}},
-    {"exchange": "amq.fanout", "to_exchange": "events \"1\""}]})";
+    {"source": "events \"1\"", "destination": "q", "routing_key": "a.*", "arguments": {"x": null}},
+    {"source": "amq.fanout", "destination_type": "exchange", "destination": "events \"1\""}]})";
 
 /// Parses a definitions document like `segue definitions import --from-vhost`.
 Result<ReadDefinitions> read_one(std::string_view text, const std::string& from_vhost = "/") {
@@ -136,24 +136,79 @@ TEST(Definitions, DifferencesShowDesiredAndCurrentValues) {
 TEST(Definitions, ErrorsLocateTheInvalidMember) {
   EXPECT_NE(error_of("").find("byte"), std::string::npos) << error_of("");
   EXPECT_NE(error_of("[]").find("an array"), std::string::npos) << error_of("[]");
-  EXPECT_NE(error_of("{}").find("segue_definitions"), std::string::npos);
-  EXPECT_NE(error_of(R"({"segue_definitions": 3})").find("newer"), std::string::npos);
-  const auto with = [](const std::string& rest) {
-    return error_of(R"({"segue_definitions": 2, )" + rest + "}");
-  };
-  EXPECT_EQ(with(R"("queue": [])"),
-            "the document has an unknown member 'queue'; valid members: segue_definitions, "
-            "vhosts, exchanges, queues, bindings, policies, operator_policies, users, permissions");
+  EXPECT_NE(
+      error_of(R"({"segue_definitions":2, "queues": []})").find("export the definitions again"),
+      std::string::npos);
+  const auto with = [](const std::string& rest) { return error_of("{" + rest + "}"); };
+  EXPECT_TRUE(with(R"("queue": [])").starts_with("the document has an unknown member 'queue'"));
   EXPECT_EQ(with(R"("queues": {})"), "queues is an object; it must be a list");
   EXPECT_EQ(with(R"("queues": [7])"), "queues[0] is a number; it must be an object");
   EXPECT_EQ(with(R"("queues": [{"name": "a"}, {"durable": true}])"),
             "queues[1].name is missing; it must be a string");
   EXPECT_EQ(with(R"("queues": [{"name": "a", "durable": 1}])"),
             "queues[0].durable is a number; it must be true or false");
-  EXPECT_EQ(with(R"("queues": [{"name": "a"}, {"name": "a"}])"),
-            "queues[1]: queue 'a' is in the document twice");
-  EXPECT_EQ(with(R"("bindings": [{"exchange": "e", "queue": "q", "to_exchange": "f"}])"),
-            "bindings[0] must have either a queue or a to_exchange");
+  EXPECT_EQ(with(R"("bindings": [{"source": "e", "destination": "q", "destination_type": "q"}])"),
+            "bindings[0].destination_type must be 'queue' or 'exchange'");
+}
+
+TEST(Definitions, OnlyAMigrationIgnoresUnknownFields) {
+  for (const auto& [list, path] : std::map<std::string, std::string>{
+           {R"("odd": 1)", "the document"},
+           {R"("vhosts": [{"name": "v", "odd": 1}])", "vhosts[0]"},
+           {R"("queues": [{"name": "a"}, {"name": "b", "odd": 1}])", "queues[1]"},
+           {R"("users": [{"name": "u", "odd": true}])", "users[0]"},
+           {R"("parameters": [{"name": "p", "component": "operator_policy",
+                               "value": {"pattern": "", "odd": 1}}])",
+            "parameters[0].value"}}) {
+    const std::string text = R"({"rabbit_version": "4.2.5", )" + list + "}";
+    const std::string error = read_definitions(text, {}).status().message();
+    EXPECT_TRUE(error.starts_with(path + " has an unknown member 'odd'")) << error;
+    EXPECT_TRUE(read_definitions(text, {.mode = ReadDefinitionsOptions::Mode::kMigration})) << text;
+  }
+}
+
+TEST(Definitions, AcceptTheFieldsThatRabbitMqExports) {
+  const auto read = read_definitions(R"({"rabbit_version": "4.2.5", "rabbitmq_version": "4.2.5",
+    "product_name": "RabbitMQ", "product_version": "4.2.5", "rabbitmq_definition_format": "cluster",
+    "original_cluster_name": "c", "original_vhost_name": "v", "explanation": "", "description": "",
+    "metadata": {"tags": []}, "limits": [],
+    "vhosts": [{"name": "v", "description": "d", "tags": ["t"], "default_queue_type": "classic",
+                "limits": [], "metadata": {"protected_from_deletion": true}}],
+    "queues": [{"name": "q", "vhost": "v", "type": "classic"}]})",
+                                     {});
+  ASSERT_TRUE(read) << read.status().message();
+  EXPECT_TRUE(read->notes.empty());
+  EXPECT_EQ(json_of(read->definitions.vhosts.at("v").metadata().fields()),
+            R"({"default_queue_type":"classic","description":"d","protected_from_deletion":true,)"
+            R"("tags":["t"]})");
+}
+
+TEST(Definitions, RefuseAHandwrittenFileOfWhichSomethingWouldBeLost) {
+  for (const auto& [list, reason] : std::map<std::string, std::string>{
+           {R"("queues": [{"name": "a", "arguments": {"x-max-lenght": 1}}])", "'x-max-length'?"},
+           {R"("queues": [{"name": "a", "arguments": {"x-retry-delay": "5s"}}])", "an integer"},
+           {R"("queues": [{"name": "a", "type": "quorom"}])", "'quorom'"},
+           {R"("queues": [{"name": "a"}, {"name": "a"}])", "twice"},
+           {R"("vhosts": [{"name": "v", "limits": {"max-queues": "5"}}])", "integer"},
+           {R"("vhosts": [{"name": "v", "limits": {"max_queues": 5}}])", "'max_queues'"},
+           {R"("policies": [{"name": "p", "pattern": "", "definition": {"ttl": 1}}])", "'ttl'"}}) {
+    const std::string error = read_definitions("{" + list + "}", {}).status().message();
+    EXPECT_NE(error.find("] cannot be imported as written"), std::string::npos) << list;
+    EXPECT_NE(error.find(reason), std::string::npos) << error;
+    EXPECT_TRUE(read_definitions(R"({"rabbit_version": "4", )" + list + "}", {})) << list;
+  }
+}
+
+TEST(Definitions, AHandwrittenFileMayUseFeaturesOfRabbitMq) {
+  const auto read = read_definitions(
+      R"({"policies": [{"name": "p", "pattern": "", "definition": {"federation-upstream": "u"}}],
+          "parameters": [{"name": "s", "component": "shovel", "value": {}}],
+          "exchanges": [{"name": "x", "type": "x-recent-history"}], "queues": [{"name": "q"}],
+          "bindings": [{"source": "x", "destination": "q"}]})",
+      {});
+  ASSERT_TRUE(read) << read.status().message();
+  EXPECT_EQ(std::ranges::count(read->notes, true, &DefinitionNote::left_out), 4);
+  EXPECT_EQ(read->definitions.queues.size(), 1u);
 }
 
 TEST(Definitions, IncludeUsersAndPermissions) {
@@ -161,15 +216,15 @@ TEST(Definitions, IncludeUsersAndPermissions) {
   definitions.vhosts["/"].set_name("/");
   definitions.users["zoe"].set_name("zoe");
   definitions.users["zoe"].set_administrator(true);
-  definitions.users["zoe"].set_password_hash("abc");
+  definitions.users["zoe"].set_password_hash(hash_password("abc"));
   definitions.users["bob"].set_name("bob");
-  definitions.users["bob"].set_password_hash("def");
+  definitions.users["bob"].set_password_hash(hash_password("def"));
   v1::PermissionDefinition& permission = definitions.permissions[{"/", "bob"}];
   permission.set_vhost("/");
   permission.set_user("bob");
   permission.set_read("^q$");
   for (const std::string& text : {definitions_json(definitions), definitions_yaml(definitions)}) {
-    const auto read = read_one(text);
+    const auto read = read_definitions(text, {});
     ASSERT_TRUE(read) << read.status().message();
     EXPECT_EQ(definitions_json(read->definitions), definitions_json(definitions));
   }
@@ -320,17 +375,18 @@ TEST(Definitions, ImportAllRabbitMqVirtualHostsWithLimits) {
 }
 
 TEST(Definitions, RoundTripAndCompareMultipleVirtualHosts) {
-  const std::string text = R"({"segue_definitions": 2,
-    "vhosts": [{"name": "shop", "max_queues": 7, "max_bytes": 100}, {"name": "/"}],
+  const std::string text =
+      R"({"vhosts": [{"name": "shop", "limits": {"max-queues": 7, "max-bytes": 100}}, {"name": "/"}],
     "queues": [{"name": "q", "vhost": "shop"}, {"name": "q"}]})";
-  const auto read = read_one(text);
+  const auto read = read_definitions(text, {});
   ASSERT_TRUE(read) << read.status().message();
-  const auto again = read_one(definitions_json(read->definitions));
+  const auto again = read_definitions(definitions_json(read->definitions), {});
   ASSERT_TRUE(again) << again.status().message();
   EXPECT_TRUE(compare_definitions(again->definitions, read->definitions, "/").none());
-  EXPECT_TRUE(compare_definitions(read_one(definitions_yaml(read->definitions))->definitions,
-                                  read->definitions, "/")
-                  .none());
+  EXPECT_TRUE(
+      compare_definitions(read_definitions(definitions_yaml(read->definitions), {})->definitions,
+                          read->definitions, "/")
+          .none());
 
   Definitions current = read->definitions;
   current.vhosts["shop"].set_max_queues(8);
@@ -339,7 +395,7 @@ TEST(Definitions, RoundTripAndCompareMultipleVirtualHosts) {
   const DefinitionDifferences differences = compare_definitions(read->definitions, current, "/");
   EXPECT_EQ(differences.missing, std::vector<std::string>{"queue 'q' of virtual host 'shop'"});
   EXPECT_EQ(differences.different,
-            std::vector<std::string>{"virtual host 'shop': max_queues is 8, wanted 7"});
+            std::vector<std::string>{"virtual host 'shop': max-queues is 8, wanted 7"});
   EXPECT_EQ(differences.surplus, std::vector<std::string>{"virtual host 'more'"});
 }
 
@@ -375,7 +431,7 @@ TEST(Definitions, ErrorsIncludeTheFileName) {
   ASSERT_FALSE(none);
   EXPECT_NE(none.status().message().find("/does/not/exist.json': No such file"), std::string::npos)
       << none.status().message();
-  EXPECT_NE(error_of("{\n\"segue_definitions\": 2,\n]}").find("line 3"), std::string::npos);
+  EXPECT_NE(error_of("{\n\"queues\": [],\n]}").find("line 3"), std::string::npos);
 }
 
 TEST(Definitions, StartupFileMustBeRegularAndBounded) {
@@ -384,7 +440,7 @@ TEST(Definitions, StartupFileMustBeRegularAndBounded) {
   EXPECT_NE(load_definitions(path).status().message().find(path + "': Is a pipe"),
             std::string::npos);
   ASSERT_EQ(::unlink(path.c_str()), 0);
-  std::ofstream(path) << R"({"segue_definitions": 2})";
+  std::ofstream(path) << R"({"queues": []})";
   EXPECT_TRUE(load_definitions(path));
   ASSERT_EQ(::truncate(path.c_str(), kMaxDefinitionsBytes + 1), 0);
   EXPECT_NE(
@@ -442,7 +498,7 @@ TEST(Definitions, ImportHandwrittenRabbitMqFilesCompletely) {
   EXPECT_TRUE(taken.queues.contains({"/", "q"}));
 }
 
-TEST(Definitions, KeepUserTagsInBothFormats) {
+TEST(Definitions, KeepUserTags) {
   const auto read = read_definitions(
       R"({"users": [{"name": "u", "password": "p", "tags": "z, administrator,a"}]})", {});
   ASSERT_TRUE(read) << read.status().message();
@@ -456,14 +512,6 @@ TEST(Definitions, KeepUserTagsInBothFormats) {
   EXPECT_EQ(compare_definitions(again->definitions, read->definitions, "/").different,
             std::vector<std::string>{
                 "user 'u': tags is ['z', 'administrator', 'a'], wanted ['administrator']"});
-  EXPECT_EQ(definitions_json(again->definitions).find("tags"), std::string::npos);
-  for (const std::string tags : {R"(["administrator"])", "[1]", R"("a")"}) {
-    EXPECT_FALSE(read_definitions(
-        R"({"segue_definitions": 2, "users": [{"name": "u", "password_hash": "h", "tags": )" +
-            tags + "}]}",
-        {}))
-        << tags;
-  }
 }
 
 TEST(Definitions, ImportSegueSettingsInRabbitMqFormat) {
@@ -493,17 +541,16 @@ TEST(Definitions, ImportRabbitMqSha512Hashes) {
 }
 
 TEST(Definitions, ReportEverySkippedRabbitMqSettingAsLeftOut) {
-  for (const char* const text : {
+  for (const std::string text : {
            R"({"queues": [{"name": "q", "arguments": {"x-of-a-plugin": 1}}]})",
            R"({"queues": [], "limits": {"max-queues": 1}})",
            R"({"queues": [], "global_parameters": [{"name": "mqtt_default_vhosts"}]})",
-           R"({"vhosts": [{"name": "v", "max_queues": 1}]})",
            R"({"users": [{"name": "u", "password_hash": "malformed"}]})",
            R"({"users": [{"name": "u", "password": "p", "limits": {"max-queues": 1}}]})",
            R"({"policies": [{"name": "p", "pattern": ".",
                "definition": {"max-length": 1, "federation-upstream": "u"}}]})",
        }) {
-    const auto read = read_definitions(text, {});
+    const auto read = read_definitions(R"({"rabbit_version": "4", )" + text.substr(1), {});
     ASSERT_TRUE(read) << read.status().message();
     ASSERT_EQ(read->notes.size(), 1u) << text;
     EXPECT_TRUE(read->notes[0].left_out) << text;

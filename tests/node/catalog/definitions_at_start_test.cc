@@ -56,12 +56,12 @@ class DefinitionsAtStartTest : public testing::Test {
   std::optional<DefinitionsAtStart> definitions_;
 };
 
-constexpr char kDocument[] = R"({"segue_definitions": 2,
-  "vhosts": [{"name": "/", "max_sessions": 9}, {"name": "shop", "max_queues": 1}],
+constexpr char kDocument[] = R"({"vhosts": [{"name": "/", "limits": {"max-connections": 9}},
+             {"name": "shop", "limits": {"max-queues": 1}}],
   "exchanges": [{"name": "e", "type": "topic"}],
   "queues": [{"name": "a"}, {"name": "b"}, {"name": "q", "vhost": "shop"}],
   "policies": [{"name": "p", "pattern": "^a", "definition": {"max-length": 5}}],
-  "bindings": [{"exchange": "e", "queue": "a", "routing_key": "k"}]})";
+  "bindings": [{"source": "e", "destination": "a", "routing_key": "k"}]})";
 
 TEST_F(DefinitionsAtStartTest, CreatesMissingObjectsBeforePublishingCatalog) {
   start(kDocument);
@@ -109,10 +109,10 @@ TEST_F(DefinitionsAtStartTest, FinishesVirtualHostDeletionBeforeRecreatingIt) {
 TEST_F(DefinitionsAtStartTest, LogsDifferingAndRefusedObjects) {
   start(kDocument);
   run_until_idle();
-  start(R"({"segue_definitions": 2,
-    "queues": [{"name": "a", "durable": false}, {"name": "new"}, {"name": "r", "vhost": "shop"}],
+  start(
+      R"({"queues": [{"name": "a", "durable": false}, {"name": "new"}, {"name": "r", "vhost": "shop"}],
     "policies": [{"name": "p", "pattern": "^b", "definition": {"max-length": 5}}],
-    "bindings": [{"exchange": "none", "queue": "a"}]})");
+    "bindings": [{"source": "none", "destination": "a"}]})");
   run_until_idle();
   EXPECT_TRUE(committed_.find_queue("/", "a")->durable());
   EXPECT_EQ(committed_.policies().find("/", "p")->pattern(), "^a");
@@ -127,7 +127,7 @@ TEST_F(DefinitionsAtStartTest, LogsDifferingAndRefusedObjects) {
 TEST_F(DefinitionsAtStartTest, KeepsLoopAwakeToFinishAfterRefusal) {
   // The invalid binding is refused without a log write, so no commit will wake the event loop.
   // has_pending_work() must keep the loop running instead.
-  start(R"({"segue_definitions": 2, "bindings": [{"exchange": "none", "queue": "a"}]})");
+  start(R"({"bindings": [{"source": "none", "destination": "a"}]})");
   for (int i = 0; i < 10 && definitions_->has_pending_work(); ++i) run_iteration();
   EXPECT_FALSE(definitions_->holds_catalog_back());
   EXPECT_FALSE(definitions_->has_pending_work());
@@ -155,8 +155,8 @@ TEST_F(DefinitionsAtStartTest, AFullLogInTheMiddleLosesNothing) {
   for (int i = 0; i < 1700; ++i) {
     queues += (i == 0 ? "" : ",") + std::string("{\"name\": \"q") + std::to_string(i) + "\"}";
   }
-  start(R"({"segue_definitions": 2, "queues": [)" + queues +
-        R"(], "bindings": [{"exchange": "amq.topic", "queue": "q1699"}]})");
+  start(R"({"queues": [)" + queues +
+        R"(], "bindings": [{"source": "amq.topic", "destination": "q1699"}]})");
   run_iteration();
   const std::size_t before = committed_.queue_count();
   EXPECT_GT(before, 0u);
@@ -174,23 +174,24 @@ TEST_F(DefinitionsAtStartTest, AFullLogInTheMiddleLosesNothing) {
 
 TEST_F(DefinitionsAtStartTest, InvalidDocumentErrorNamesFileAndObject) {
   const std::string path = directory_.path() + "/d.json";
-  const auto with = [&](const std::string& rest) {
-    return refusal(R"({"segue_definitions": 2, )" + rest + "}");
-  };
-  EXPECT_EQ(with(R"("queues": [{"name": "a", "arguments": {"x-expires": -1}}])")
-                .find(path + ": argument 'x-expires' of queue 'a'"),
-            0u);
-  EXPECT_EQ(with(R"("queues": [{"name": "amq.x"}])").find(path + ": queue 'amq.x': "), 0u);
-  EXPECT_EQ(with(R"("exchanges": [{"name": "e", "type": "odd"}])").find(path + ": exchange 'e'"),
-            0u);
+  const auto with = [&](const std::string& rest) { return refusal("{" + rest + "}"); };
+  EXPECT_EQ(
+      with(R"("queues": [{"name": "a", "arguments": {"x-expires": -1}}])")
+          .find(path +
+                ": queues[0] cannot be imported as written: argument 'x-expires' of queue 'a'"),
+      0u);
+  EXPECT_EQ(with(R"("queues": [{"name": "amq.x"}])").find(path + ": queues[0] cannot"), 0u);
+  EXPECT_EQ(
+      with(R"("exchanges": [{"name": "e", "type": "odd"}])").find(path + ": exchanges[0] cannot"),
+      0u);
   EXPECT_NE(with(R"("policies": [{"name": "p", "pattern": "(", "definition": {"expires": 5}}])")
                 .find("policy 'p'"),
             std::string::npos);
   EXPECT_EQ(with(R"("queues": [{"name": 5}])"),
             path + ": queues[0].name is a number; it must be a string");
-  EXPECT_EQ(with(R"("bindings": [{"exchange": "amq.topic", "queue": "elsewhere"}],
+  EXPECT_EQ(with(R"("bindings": [{"source": "amq.topic", "destination": "elsewhere"}],
                     "queues": [{"name": "q", "vhost": "elsewhere"}, {"name": ""}])")
-                .find(path + ": queues[1].name is empty"),
+                .find(path + ": queues[1] cannot be imported as written: the queue name is empty"),
             0u);
 }
 

@@ -23,7 +23,12 @@ OBJECT = {"name": "x", "vhost": "x", "user": "x", "exchange": "x", "type": "topi
           "definition": {"max-length": 9}, "configure": "x", "write": "x", "read": "x", "routing_key": "x", "count": 1,
           "payload": "x", "payload_encoding": "string", "properties": {"headers": {"x": [1]}}, "arguments": {},
           "ackmode": "ack_requeue_false", "encoding": "auto", "source": "x", "destination": "x", "destination_type": "queue"}
-SECTIONS = ["vhosts", "queues", "exchanges", "bindings", "policies", "permissions", "topic_permissions", "parameters"]
+# A definitions document refuses the members that do not belong to a section.
+SECTIONS = {section: [{name: OBJECT[name] for name in names.split()}] for section, names in {
+    "vhosts": "name tags", "queues": "name vhost arguments", "exchanges": "name vhost type arguments",
+    "bindings": "vhost source destination destination_type routing_key arguments",
+    "policies": "name vhost pattern definition", "permissions": "user vhost configure write read",
+    "topic_permissions": "user vhost exchange write read", "parameters": "name vhost value"}.items()}
 
 
 def mutated(value, rng):
@@ -39,7 +44,7 @@ def mutated(value, rng):
 
 def random_request(rng):
     method, path = rng.choice(ROUTES)
-    body = {name: [OBJECT] for name in rng.sample(SECTIONS, 2)} if "definitions" in path else OBJECT
+    body = dict(rng.sample(list(SECTIONS.items()), 2)) if "definitions" in path else OBJECT
     if path.startswith("/mqtt/"):
         body = {"topic": rng.choice(NAMES)}
     path = re.sub(r"{\w+}", lambda _: "x" if rng.random() < 0.75 else rng.choice([quote(rng.choice(NAMES), ""), "%ff"]), path)
@@ -59,7 +64,7 @@ def test_random_requests_get_well_formed_answers(make_cluster):
         if number % 50 == 0:
             # Random requests delete these objects, and then would reach few handlers.
             fetch(cluster.address(), "POST", "/api/definitions?skip_unsupported=true",
-                  {name: [OBJECT] for name in ("vhosts", "queues", "exchanges", "bindings")})
+                  {name: SECTIONS[name] for name in ("vhosts", "queues", "exchanges", "bindings")})
         request = random_request(rng)
         response = fetch(cluster.address(), *request)
         assert response.status < 500 or response.status == 503, (request, response.body)

@@ -45,20 +45,9 @@ def test_global_options_are_named_apart_unless_they_have_a_special_meaning(comma
     assert named == [name for name in described if name not in own]
 
 
-@pytest.mark.parametrize("commands, name, old_name, value", [
-    (["browse", "move"], "--count", "--max", ["1"]),
-    (["cluster apply", "node drain", "rebalance", "shard grow"], "--dry-run", "--plan", []),
-    (["bench"], "--for", "--seconds", ["1"]),
-    (["import"], "--original-exchange", "--route", []),
-])
-def test_a_renamed_option_keeps_its_old_name(commands, name, old_name, value):
-    for command in map(str.split, commands):
-        text = segue(*command, "--help")
-        assert name in sections(text)["Options"] and not re.search(old_name + r"\b", text)
-        # The first unknown option is reported.
-        result = subprocess.run([BIN / "segue", *command, old_name, *value, "--bogus"], capture_output=True, text=True,
-                                timeout=TIMEOUT)
-        assert "unknown option '--bogus'" in result.stderr
+def test_the_two_import_commands_point_to_each_other():
+    assert "`segue definitions import`" in " ".join(segue("import", "--help").split())
+    assert "`segue import`" in " ".join(segue("definitions", "import", "--help").split())
 
 
 @pytest.mark.skipif(not shutil.which("help2man"), reason="only a release needs help2man")

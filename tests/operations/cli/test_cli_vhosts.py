@@ -44,8 +44,9 @@ def test_each_listing_can_cover_all_virtual_hosts(tenants):
 
 
 def test_finding_nothing_names_the_other_virtual_hosts(tenants):
-    for command in ("queue list", "exchange list", "binding list", "policy list", "queue show mine", "purge mine",
-                    "browse mine", "get mine", "consume mine", "queue delete mine", "exchange delete mine"):
+    for command in ("queue list", "exchange list", "binding list", "policy list", "queue show mine",
+                    "queue purge mine", "browse mine", "get mine", "consume mine", "queue delete mine",
+                    "exchange delete mine"):
         assert "only in virtual host '/', not in 'billing', 'shop'\n" in run(tenants, *command.split())[2], command
     for command in ("queue list --vhost shop", "exchange list --vhost shop", "queue list --json", "queue list --names",
                     "queue list other --all-vhosts"):

@@ -30,7 +30,7 @@ def check_new_queues(cluster):
 def test_new_shards_take_new_queues_and_survive_a_crash(cluster, channel):
     publish(cluster, "q", [b"old"])
     before = status(cluster, "q")["shard"]
-    assert "raise the number of shards to 16" in cluster.segue("shard", "grow", 16, "--plan")
+    assert "raise the number of shards to 16" in cluster.segue("shard", "grow", 16, "--dry-run")
     assert len(cluster.shards()) == 8
     cluster.segue("shard", "grow", 16)
     assert max(fill_new_queues(cluster)) >= 8

@@ -67,7 +67,7 @@ class Queues:
         """Asserts that each queue has exactly the confirmed messages, in order."""
         for name in self.names.values():
             def browse():
-                code, output, _ = attempt(self.cluster, "browse", name, "--ndjson", "--max", 100000)
+                code, output, _ = attempt(self.cluster, "browse", name, "--ndjson", "--count", 100000)
                 return code == 0 and [output]
 
             [output] = eventually(browse)

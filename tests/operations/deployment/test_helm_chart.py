@@ -19,7 +19,7 @@ from cluster import BIN, SOURCE, TIMEOUT
 CHART = SOURCE / "deploy/helm/segue"
 HA = ("--values", CHART / "values-ha.yaml")
 WORKLOADS = {"nodes": "StatefulSet/segue-node", "routers": "Deployment/segue-router", "etcd": "StatefulSet/segue-etcd"}
-DEFINITIONS = {"segue_definitions": 2, "queues": [{"name": "orders", "arguments": {"x-max-length-bytes": 10**9}}],
+DEFINITIONS = {"queues": [{"name": "orders", "arguments": {"x-max-length-bytes": 10**9}}],
                "users": [{"name": "autoscaler", "password_hash": "", "tags": ["monitoring"]}]}
 
 # Stands in for the API server. It stores each Secret in a file, unless that exists.
@@ -198,14 +198,14 @@ def test_definitions_reach_only_the_nodes(render, job, definitions):
     for name in ("ConfigMap/segue", "Deployment/segue-router"):
         assert objects[name] == plain[name]
     nodes = "StatefulSet/segue-node"
-    assert pod(objects, nodes)["metadata"] != pod(render(definitions={"segue_definitions": 2}), nodes)["metadata"]
+    assert pod(objects, nodes)["metadata"] != pod(render(definitions={"queues": []}), nodes)["metadata"]
 
 
 @pytest.mark.parametrize("options", [(), HA, ("--set", "secret.name=mine")], ids=["default", "ha", "own-secret"])
 @pytest.mark.parametrize("values, reason", [
     ({"config": {"limits": {"max_sesions": 5}}}, "max_sesions"),
     ({"config": {"oauth": {"isuer": "https://login.example.com"}}}, "isuer"),
-    ({"definitions": {"segue_definitions": 2, "queus": []}}, "queus")], ids=["node", "router", "definitions"])
+    ({"definitions": {"queus": []}}, "queus")], ids=["node", "router", "definitions"])
 def test_the_setup_job_refuses_a_mistyped_key(render, job, options, values, reason):
     objects = render(*options, **values)
     assert objects["Job/segue-setup"]["metadata"]["annotations"]["helm.sh/hook"] == "pre-install,pre-upgrade"

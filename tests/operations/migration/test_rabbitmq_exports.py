@@ -33,6 +33,7 @@ def binding(source, destination, kind="queue", **arguments):
 
 
 HARMLESS = {
+    "rabbit_version": "4.2.5",
     "vhosts": [{"name": "v", "metadata": {"description": "d" * 5000, "default_queue_type": "quorum"}},
                {"name": "null", "metadata": {"description": None, "tags": []}}],
     "parameters": [{"component": "vhost-limits", "name": "limits", "vhost": "v", "value": []}],
@@ -45,6 +46,7 @@ HARMLESS = {
 }
 
 UNSUPPORTED = {
+    "rabbit_version": "4.2.5",
     "vhosts": [{"name": "v"}, {"name": LONG}],
     "users": [user("root", ["administrator"]), user("app"), user("many"), user(LONG)],
     "permissions": [permission("app"), permission("app", "v"), permission("many"), permission("app", LONG),
@@ -174,7 +176,7 @@ def test_the_export_of_one_virtual_host_keeps_its_limits(cluster):
 
 
 def test_the_internal_parameters_of_rabbitmq_get_no_note(cluster):
-    document = {"queues": [], "global_parameters": [
+    document = {"rabbit_version": "4.2.5", "global_parameters": [
         {"name": name, "value": []} for name in ("cluster_tags", "internal_cluster_id", "mqtt_default_vhosts")]}
     report = json.loads(cluster.segue("definitions", "import", "--json", stdin=json.dumps(document), code=1))
     assert [note["object"] for note in report["notes"]] == ["global parameter 'mqtt_default_vhosts'"]

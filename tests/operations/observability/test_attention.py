@@ -61,7 +61,7 @@ def test_lists_each_queue_once_to_the_users_who_may_see_it(cluster):
     assert (own["total_count"], [queue["name"] for queue in own["items"]]) == (1, ["mine"])
 
     cluster.login = ("admin", "p")
-    cluster.segue("purge", "split")
+    cluster.segue("queue", "purge", "split")
     eventually(lambda: listed(cluster) == everything[1:])
 
 

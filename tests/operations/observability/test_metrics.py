@@ -9,7 +9,7 @@ from monitoring import Scrape, publish, wait_for
 
 def declare_many(cluster, count):
     queues = [{"name": f"q{i}"} for i in range(count)]
-    cluster.segue("definitions", "import", stdin=json.dumps({"version": 1, "queues": queues}))
+    cluster.segue("definitions", "import", stdin=json.dumps({"queues": queues}))
 
 
 def listed_queues(scrape):

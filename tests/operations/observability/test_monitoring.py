@@ -102,7 +102,7 @@ def test_history_survives_a_restart_of_everything_but_not_damage(make_cluster):
     declare(cluster, "q")
     publish(cluster, "q", [b"x"] * 9)
     eventually(lambda: peak(cluster, "queues/%2F/q/history") == 9)
-    cluster.segue("purge", "q")
+    cluster.segue("queue", "purge", "q")
     for name in "r1", "n1":
         assert cluster.stop(name) == 0
     cluster.start_all()

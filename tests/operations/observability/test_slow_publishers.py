@@ -15,7 +15,7 @@ from queue_helpers import status
 
 METRIC = "segue_router_throttled_sessions"
 RUNNING = ("running", None, None)
-PAGE = (SOURCE / "docs/how-to/troubleshoot-a-slow-publisher.md").read_text()
+PAGE = (SOURCE / "docs/how-to/troubleshoot-a-queue.md").read_text()
 DOCUMENTED = re.findall(r"^\| `(\w+)` \| `(\w+)` \|", PAGE, re.M)
 
 

@@ -95,7 +95,7 @@ def test_what_happened_last_night(cluster, console):
     send(shop, "orders", 70)
     eventually(lambda: any(point["ready"] == 70 for point in cluster.get("queues/%2F/orders/history")["points"]))
     eventually(lambda: any(point["ready"] == 70 for point in cluster.get("history")["points"]))
-    cluster.segue("purge", "orders")
+    cluster.segue("queue", "purge", "orders")
     leader = cluster.get("queues/%2F/orders")["node"]
     cluster.kill(leader)
     eventually(lambda: "failover" in [event["kind"] for event in cluster.get("events")])

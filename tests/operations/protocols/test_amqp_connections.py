@@ -212,7 +212,7 @@ def tls_context(server, client=None):
 def test_tls_with_client_certificates_and_a_reload(make_cluster, tmp_path):
     first, second, app, unknown = (make_certificate(tmp_path, name) for name in ("first", "second", "app", "unknown"))
     cluster = make_cluster(nodes=1, router={"amqps_listen": "127.0.0.1:0"},
-                           settings={"http": dict(first), "amqp": {"client_ca_file": app["certificate_file"]}})
+                           settings={"tls": first | {"client_ca_file": app["certificate_file"]}})
     login = add_users(cluster)
     address = cluster.address(listener="amqps")
     assert closure(lambda: Connection(address, tls=tls_context(first), mechanism="EXTERNAL"))[0] == 0
@@ -222,7 +222,7 @@ def test_tls_with_client_certificates_and_a_reload(make_cluster, tmp_path):
     channel.declare("app.jobs")
     assert cluster.get("connections")[0]["user"] == "app"
 
-    cluster.config["http"] = second
+    cluster.config["tls"] |= second
     cluster.write_config()
     cluster.processes["r1"].send_signal(signal.SIGHUP)
     cluster.wait_for_log("r1", "certificate_loaded file=.*second.crt")
@@ -233,7 +233,7 @@ def test_tls_with_client_certificates_and_a_reload(make_cluster, tmp_path):
 
 def test_answers_the_end_of_a_tls_stream(make_cluster, tmp_path):
     server = make_certificate(tmp_path, "server")
-    cluster = make_cluster(nodes=1, router={"amqps_listen": "127.0.0.1:0"}, settings={"http": server})
+    cluster = make_cluster(nodes=1, router={"amqps_listen": "127.0.0.1:0"}, settings={"tls": server})
     context = tls_context(server)
     context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
     connection = Connection(cluster.address(listener="amqps"), tls=context)
@@ -243,14 +243,14 @@ def test_answers_the_end_of_a_tls_stream(make_cluster, tmp_path):
 
 def test_can_require_a_client_certificate(make_cluster, tmp_path):
     server, client = make_certificate(tmp_path, "server"), make_certificate(tmp_path, "client")
-    amqp = {"client_ca_file": client["certificate_file"], "require_client_certificate": True}
-    cluster = make_cluster(nodes=1, router={"amqps_listen": "127.0.0.1:0"}, settings={"http": server, "amqp": amqp})
+    clients = {"client_ca_file": client["certificate_file"], "require_client_certificate": True}
+    cluster = make_cluster(nodes=1, router={"amqps_listen": "127.0.0.1:0"}, settings={"tls": server | clients})
     Connection(cluster.address(listener="amqps"), tls=tls_context(server, client)).close()
     with pytest.raises((OSError, EOFError)):
         Connection(cluster.address(listener="amqps"), tls=tls_context(server))
     cluster.wait_for_log("r1", "tls_handshake_failed address=127.0.0.1")
 
-    cluster.config["amqp"]["client_ca_file"] = client["key_file"]
+    cluster.config["tls"]["client_ca_file"] = client["key_file"]
     cluster.write_config()
     checked = subprocess.run([*cluster.command("r1"), "--check"], capture_output=True, text=True)
     assert checked.returncode == 78 and "client.key: not a list of PEM certificates" in checked.stderr

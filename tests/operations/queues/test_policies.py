@@ -166,19 +166,10 @@ def test_deleting_a_virtual_host_deletes_its_operator_policies(cluster):
     assert cluster.get("operator-policies") == []
 
 
-def test_definitions_of_version_1_are_read_unless_they_have_policies(cluster):
-    document = {"segue_definitions": 1, "queues": [{"name": "q"}]}
-    policies = {"policies": [{"name": "p", "pattern": "", "definition": {"max-length": 5}}]}
-    assert "policies require" in cluster.api("POST", "definitions", document | policies, status=400).body.decode()
-    assert cluster.get("queues") == []
-    cluster.api("POST", "definitions", document)
-    assert [queue["name"] for queue in cluster.get("queues")] == ["q"]
-
-
 def test_exports_keep_the_effect_of_inheriting_policies(make_cluster):
     source = make_cluster(nodes=1)
     source.api("POST", "definitions", {
-        "segue_definitions": 2, "queues": [{"name": "old"}, {"name": "new"}], "policies": [
+        "queues": [{"name": "old"}, {"name": "new"}], "policies": [
             {"name": "low", "pattern": "", "inherit": True, "definition": {"delivery-limit": 3}},
             {"name": "old", "pattern": "old", "priority": 1, "inherit": True, "definition": {"max-length": 5}}]})
     put(source, "new", "new", {"max-length": 5}, priority=1)

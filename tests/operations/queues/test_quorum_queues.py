@@ -240,7 +240,7 @@ def test_exports_keep_the_default_queue_type_and_the_older_classic_queues(cluste
     assert cluster.get("vhosts/shop")["description"] == "kept"
     for exported in cluster.segue("definitions", "export", "--all-vhosts"), json.dumps(cluster.get("definitions")):
         cluster.segue("vhost", "delete", "shop")
-        cluster.segue("definitions", "import", "--all-vhosts", stdin=exported)
+        cluster.segue("definitions", "import", stdin=exported)
         cluster.api("PUT", "queues/shop/new", {"durable": True})
         assert types(cluster, "shop") == {"old": "classic", "new": "quorum"}
 

@@ -231,7 +231,7 @@ def test_the_cli_replays_a_stream(cluster):
     named = "consume", "s", "--from", "2020-01-01T00:00:00Z", "--reader", "me", "--count", 1
     assert [cluster.segue(*named) for _ in range(2)] == ["a\n", "b\n"]
     assert "at offset 2" in cluster.segue("queue", "show", "s")
-    assert "is a stream" in refusal(cluster, "purge", "s")
+    assert "is a stream" in refusal(cluster, "queue", "purge", "s")
     assert "is a stream" in refusal(cluster, "move", "s", "--to-queue", "other")
 
 

@@ -50,9 +50,9 @@ def reload(cluster):
 @pytest.mark.parametrize("version", VERSIONS)
 def test_every_login_needs_a_certificate_that_is_valid_now(make_cluster, tmp_path, version):
     server, client, other = (make_certificate(tmp_path, name) for name in ("server", "client", "other"))
-    amqp = {"client_ca_file": client["certificate_file"], "require_client_certificate": True}
+    clients = {"client_ca_file": client["certificate_file"], "require_client_certificate": True}
     cluster = make_cluster(nodes=1, router=LISTENERS,
-                           settings={"http": server, "amqp": amqp, "timeouts": {"login": "1m"}})
+                           settings={"tls": server | clients, "timeouts": {"login": "1m"}})
     address = cluster.address(listener="amqps")
     web = client_context(version).wrap_socket(connect(cluster, "https"))
     web.sendall(b"HEAD / HTTP/1.1\r\n\r\n")
@@ -65,7 +65,7 @@ def test_every_login_needs_a_certificate_that_is_valid_now(make_cluster, tmp_pat
     assert not Connection(address, tls=Resuming(first.socket)).socket.session_reused
 
     secured = Connection(address, tls=client_context(version, client), open_now=False)
-    cluster.config["amqp"]["client_ca_file"] = other["certificate_file"]
+    cluster.config["tls"]["client_ca_file"] = other["certificate_file"]
     reload(cluster)
     with pytest.raises(Closed, match="403 .* no longer valid"):
         secured.open()
@@ -78,7 +78,7 @@ def test_ciphers(make_cluster, tmp_path):
     files = {"certificate_file": str(tmp_path / "rsa.crt"), "key_file": str(tmp_path / "rsa.key")}
     subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=server", "-out",
                     files["certificate_file"], "-keyout", files["key_file"]], check=True, capture_output=True)
-    cluster = make_cluster(nodes=1, router=LISTENERS, settings={"http": files})
+    cluster = make_cluster(nodes=1, router=LISTENERS, settings={"tls": files})
 
     def negotiate(ciphers, listener="amqps", version=ssl.TLSVersion.TLSv1_2):
         context = client_context(version)
@@ -92,27 +92,27 @@ def test_ciphers(make_cluster, tmp_path):
         assert negotiate("ALL:!ECDHE:ECDHE+SHA1:ECDHE+SHA256:ECDHE+SHA384", listener) is None
         assert negotiate("ALL:!ECDHE", listener) is None
         assert negotiate("ALL", listener) == "ECDHE-RSA-AES256-GCM-SHA384"
-    cluster.config["http"]["ciphers"] = ["TLS_AES_128_GCM_SHA256", "AES128-SHA"]
+    cluster.config["tls"]["ciphers"] = ["TLS_AES_128_GCM_SHA256", "AES128-SHA"]
     reload(cluster)
     assert negotiate("ALL") == "AES128-SHA"
     assert negotiate("ALL", version=ssl.TLSVersion.TLSv1_3) == "TLS_AES_128_GCM_SHA256"
 
     for name in ("ROT13", "TLS_ROT13"):
-        cluster.config["http"]["ciphers"] = "ECDHE+AESGCM:" + name
+        cluster.config["tls"]["ciphers"] = "ECDHE+AESGCM:" + name
         cluster.write_config()
         checked = subprocess.run([*cluster.command("r1"), "--check"], capture_output=True, text=True)
         assert checked.returncode == 78 and f"tls.ciphers: unknown cipher '{name}'" in checked.stderr
 
 
 def test_only_https_asks_for_strict_transport_security(make_cluster, tmp_path):
-    cluster = make_cluster(nodes=1, router=LISTENERS, settings={"http": make_certificate(tmp_path, "server")})
+    cluster = make_cluster(nodes=1, router=LISTENERS, settings={"tls": make_certificate(tmp_path, "server")})
     secure = fetch(cluster.address(listener="https"), "GET", "/", tls=client_context())
     assert secure.headers["Strict-Transport-Security"] == "max-age=31536000"
     assert "Strict-Transport-Security" not in fetch(cluster.address(), "GET", "/").headers
 
 
 def test_carries_more_than_the_sockets_hold(make_cluster, tmp_path):
-    cluster = make_cluster(nodes=1, router=LISTENERS, settings={"http": make_certificate(tmp_path, "server")})
+    cluster = make_cluster(nodes=1, router=LISTENERS, settings={"tls": make_certificate(tmp_path, "server")})
     channel = Connection(cluster.address(listener="amqps"), tls=client_context()).channel()
     channel.declare("q")
     bodies = [bytes(range(number, 251)) * 4000 for number in range(16)]
@@ -127,7 +127,7 @@ def test_carries_more_than_the_sockets_hold(make_cluster, tmp_path):
 
 def test_unfinished_handshakes_are_bounded(make_cluster, tmp_path):
     cluster = make_cluster(nodes=1, router=LISTENERS | {"memory_limit": "64MiB"},
-                           settings={"http": make_certificate(tmp_path, "server"), "timeouts": {"login": "1m"}})
+                           settings={"tls": make_certificate(tmp_path, "server"), "timeouts": {"login": "1m"}})
     address = cluster.address(listener="amqps")
     Connection(address, tls=client_context()).close()
     process = Path(f"/proc/{cluster.processes['r1'].pid}")

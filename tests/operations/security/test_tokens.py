@@ -181,7 +181,7 @@ def test_the_logs_tell_a_token_from_the_local_user(make_broker, provider):
         assert not allowed(connection, lambda channel: channel.declare("other"))
     cluster.api("DELETE", "queues/%2F/q/contents", **bearer(token("http")))
     cluster.login = ("", token("native"))
-    cluster.segue("purge", "q")
+    cluster.segue("queue", "purge", "q")
     cluster.login = ("ann", "secret")
     cluster.api("DELETE", "queues/%2F/q/contents")
 

@@ -43,6 +43,18 @@ def includes(found, expected):
     return found == expected
 
 
+def in_current_format(definitions):
+    """Converts an export in the format that Segue had before it adopted RabbitMQ's schema."""
+    if definitions.pop("segue_definitions", None):
+        for binding in definitions["bindings"]:
+            binding.update(source=binding.pop("exchange"), destination=binding.pop("queue"), destination_type="queue")
+        for policy in definitions["policies"]:
+            policy["apply-to"] = policy.pop("apply_to")
+            if not policy["inherit"]:
+                del policy["inherit"]
+    return definitions
+
+
 @pytest.mark.parametrize("restart", [False, True])
 @pytest.mark.parametrize("source", ["data", "online"])
 @pytest.mark.parametrize("version", VERSIONS)
@@ -57,8 +69,7 @@ def test_old_data_opens(make_cluster, version, source, restart):
         for name in ("r1", "n2", "n1"):
             assert old.stop(name) == 0
         old.start_all()
-    expected = json.loads((old.directory / "definitions.json").read_text())
-    del expected["segue_definitions"]
+    expected = in_current_format(json.loads((old.directory / "definitions.json").read_text()))
     assert includes(json.loads(old.segue("definitions", "export")), expected)
     assert old.get("permissions/shop/ann")["write"] == "^c"
     # The history is older than a query can reach, so check only that the nodes can read it.
