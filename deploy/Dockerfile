@@ -32,9 +32,9 @@ RUN install -d -o segue -g segue -m 700 /etc/segue/secrets /etc/segue/etcd /var/
 USER 10001
 ENV HOME=/var/lib/segue
 VOLUME /var/lib/segue
-# By convention, routers listen on 5680 and nodes on 7101. AMQP is on 5672, the console on 15672, and
+# By convention, routers listen on 5680 and nodes on 7411. AMQP is on 5672, the console on 15672, and
 # metrics on 15692.
-EXPOSE 5672 5680 7101 15672 15692
+EXPOSE 5672 5680 7411 15672 15692
 # Makes `auto` the default memory_limit.
 ENV SEGUE_CONTAINER=1
 # Lets etcdctl reach the member that segue-etcd runs in the same container.

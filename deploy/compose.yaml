@@ -6,7 +6,7 @@
 # For MQTT or STOMP, uncomment its listeners in config/cluster.yaml, and add their ports to r1 below.
 # The directory config/ is mounted in every container.
 # The first start generates keys and a password in the volume `secrets`. To connect from outside the
-# containers, see docs/how-to/deploy-a-cluster.md.
+# containers, see docs/how-to/run-with-compose.md.
 x-process: &process
   image: segue:latest
   build: &build

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Copies the documents, alert rules and dashboard for a package: scripts/documents.py DIRECTORY
+"""Copies the documents, and the files for monitoring and Compose: scripts/documents.py DIRECTORY
 
 The files keep their paths in the source tree, because links, error messages and alerts use those paths.
 """
@@ -14,7 +14,7 @@ PATTERNS = ["README.md", "CHANGELOG.md", "SECURITY.md", "docs/**/*.*", "client/R
             "client/examples/javascript/README.md", "client/python/examples/*.py",
             "common/proto/segue/v1/*.proto", "router/api/openapi.yaml", "tests/bench/*.md", "tests/bench/*.svg",
             "deploy/cluster.example.yaml", "deploy/monitoring/alerts.yaml", "deploy/monitoring/dashboard.json",
-            "deploy/monitoring/prometheus.yaml"]
+            "deploy/monitoring/prometheus.yaml", "deploy/compose*.yaml", "deploy/config/*.yaml"]
 FILES = {path for pattern in PATTERNS for path in SOURCE.glob(pattern)}
 LINKABLE = FILES | {directory for path in FILES for directory in path.parents}
 RELATIVE_LINK = re.compile(r"\[([^][]*)\]\(([^)#:\s]+)(#[^)]*)?\)")

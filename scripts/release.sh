@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the files of a release in build/dist. Publishes nothing. See docs/how-to/make-a-release.md.
+# Builds the files of a release in build/dist. Publishes nothing. See CONTRIBUTING.md.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh

@@ -15,16 +15,16 @@ routers:
 
 nodes:
   - id: n1
-    endpoint: tcp://n1:7101
-    listen: "tcp://[::]:7101"
+    endpoint: tcp://n1:7411
+    listen: "tcp://[::]:7411"
     metrics_listen: "[::]:15692"
   - id: n2
-    endpoint: tcp://n2:7101
-    listen: "tcp://[::]:7101"
+    endpoint: tcp://n2:7411
+    listen: "tcp://[::]:7411"
     metrics_listen: "[::]:15692"
   - id: n3
-    endpoint: tcp://n3:7101
-    listen: "tcp://[::]:7101"
+    endpoint: tcp://n3:7411
+    listen: "tcp://[::]:7411"
     metrics_listen: "[::]:15692"
 
 http:

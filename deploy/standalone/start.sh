@@ -1,6 +1,6 @@
 #!/bin/bash
 # Prepares the keys and the first user, and then becomes segue-server. This is the default command of the container
-# image. See docs/how-to/run-in-a-container.md.
+# image. See docs/how-to/run-one-process.md.
 set -euo pipefail
 umask 077
 

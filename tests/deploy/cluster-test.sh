@@ -97,6 +97,9 @@ served_certificate() { on desk "openssl s_client -connect $1 </dev/null 2>/dev/n
 # is_renewed ADDRESS OLD_SERIALS
 is_renewed() { [[ $(served_certificate "$1") == serial=* && $2 != *$(served_certificate "$1")* ]]; }
 
+# balancer_has COUNT PATTERN: succeeds if that many lines of HAProxy's statistics match.
+balancer_has() { [ "$(on desk 'echo show stat | sudo socat - /run/haproxy/admin.sock' | grep -c "$2")" = "$1" ]; }
+
 # Gives the operator's computer packages of version 1.0.1, in which segue-node and cluster.yaml have changed.
 make_next_version() {
   local package root=$work/next
@@ -185,8 +188,7 @@ part_new() {
   amqp=(--url "amqp://$login@desk")
   expect_amqp_round_trip podman exec "$network-mq1"
   expect_output '<html' on mq1 'curl -fsSk -H "Host: localhost" https://desk:15671/'
-  # shellcheck disable=SC2016
-  expect_output '^3$' on desk 'sleep 3; echo show stat | sudo socat - /run/haproxy/admin.sock | grep -c ",UP,.*,L7OK,"'
+  eventually balancer_has 3 ',UP,.*,L7OK,'
 
   say "upgrading"
   make_next_version
@@ -229,6 +231,8 @@ part_new() {
     grep "machine mq2 is unreachable.*#replace-a-machine.*1 problem"'
   amqp=(--url "amqp://$login@desk")
   eventually on desk 'segue queue declare after-failover'
+  # When HAProxy notices the failure, it also closes the connections that are still waiting for that machine.
+  eventually balancer_has 1 '^segue,r2,.*,DOWN,'
   expect_amqp_round_trip podman exec "$network-mq1"
   prepare mq2
   follow 'Replace a machine' 1

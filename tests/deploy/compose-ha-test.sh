@@ -59,7 +59,7 @@ numbers | tee "$work/sent" | client segue publish --exchange amq.fanout --lines 
 publisher=$!
 
 say "killing n1, e1 and r1 while a client publishes"
-has_messages() { [ -n "$(client segue browse q1 --max 1 </dev/null)" ]; }
+has_messages() { [ -n "$(client segue browse q1 --count 1 </dev/null)" ]; }
 eventually has_messages
 quietly podman kill --signal KILL "$(container n1)" "$(container e1)" "$(container r1)"
 eventually in_sync 2

@@ -59,7 +59,7 @@ check_amqp r1
 say "checking that outsiders are refused"
 expect_refusal ACCESS_REFUSED client env -u SEGUE_USER -u SEGUE_PASSWORD segue status
 expect_refusal handshake client env -u SEGUE_ROUTER_KEY_FILE segue status --timeout 2s
-expect_refusal handshake podman exec "$(container r1)" env -u SEGUE_CONFIG segue status -r n1:7101 --timeout 2s
+expect_refusal handshake podman exec "$(container r1)" env -u SEGUE_CONFIG segue status -r n1:7411 --timeout 2s
 [ "$(podman network inspect "${project}_cluster" --format '{{.Internal}}')" = true ] ||
   fail "the cluster network is not internal"
 for service in n1 n2 n3; do
@@ -102,7 +102,7 @@ quietly podman exec "$(container n1)" segue backup --online /backup/test
 expect_output ' 3 nodes' podman exec "$(container n2)" segue check /backup/test
 
 say "adding n4 to the mounted configuration, without restarting the other containers"
-sed -i '/^  - id: n3/i\  - {id: n4, endpoint: "tcp://n4:7101", listen: "tcp://0.0.0.0:7101"}' "$work/config/cluster.yaml"
+sed -i '/^  - id: n3/i\  - {id: n4, endpoint: "tcp://n4:7411", listen: "tcp://0.0.0.0:7411"}' "$work/config/cluster.yaml"
 podman run --detach --name "${project}_n4" --network "${project}_cluster" --network-alias n4 \
   -v "${project}_secrets:$secrets:ro" -v "$work/config:/etc/segue/config:ro" \
   "$image" segue-node --config $config --id n4 >/dev/null

@@ -146,7 +146,7 @@ expect_refusal max_sesions helm install segue "$chart" --values /test/values.yam
 expect_output max_sesions kubectl logs job/segue-setup
 [ -z "$(kubectl get statefulsets,deployments -o name)" ] || fail "servers started with an invalid configuration"
 quietly helm uninstall segue
-install_chart --set console.tlsSecret= --set-json 'definitions={"segue_definitions": 2, "queues": [{"name": "defined"}],
+install_chart --set console.tlsSecret= --set-json 'definitions={"queues": [{"name": "defined"}],
   "users": [{"name": "autoscaler", "password_hash": "", "tags": ["monitoring"]}]}'
 read_secret() { kubectl exec segue-node-0 -- cat "/etc/segue/secrets/$1"; }
 password=$(read_secret admin-password)
@@ -166,7 +166,7 @@ expect_output autoscaler segue user list
 say "installing again with TLS, and with files from extra volumes"
 quietly kubectl create configmap authorities --from-file ca.crt=/test/tls.crt
 quietly kubectl create secret generic definitions \
-  --from-literal 'more.json={"segue_definitions": 2, "queues": [{"name": "mounted"}]}'
+  --from-literal 'more.json={"queues": [{"name": "mounted"}]}'
 cat >"$work/files.yaml" <<END
 routers:
   extraVolumes: [{name: authorities, configMap: {name: authorities}}]
@@ -323,7 +323,7 @@ expect_refusal 'No such file' kubectl exec deployment/segue-router -- ls /etc/se
 say "restarting the nodes and etcd, and deleting a node's volume"
 certificate() { kubectl get secret segue-etcd -o 'jsonpath={.data}'; }
 before=$(certificate)
-upgrade --set etcd.podLabels.tier=1 --set-json 'definitions={"segue_definitions": 2, "queues": [{"name": "added"}]}'
+upgrade --set etcd.podLabels.tier=1 --set-json 'definitions={"queues": [{"name": "added"}]}'
 [ "$(certificate)" = "$before" ] || fail "etcd's certificate changed"
 expect_same_secret
 quietly kubectl rollout status statefulset/segue-node statefulset/segue-etcd --timeout 10m

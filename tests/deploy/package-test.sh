@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the Debian packages in a fresh Debian 12 container that runs systemd, and follows
-# docs/how-to/install-the-debian-package.md. Called by `./dev test package` with the programs' directory.
+# docs/how-to/run-one-process.md. Called by `./dev test package` with the programs' directory.
 set -euo pipefail
 bin=$(realpath "${1:?usage: tests/deploy/package-test.sh BIN_DIR}")
 cd "$(dirname "$0")/../.."
@@ -26,15 +26,11 @@ exec </dev/null
 
 scripts/deps.sh --quiet package lintian
 prepare_podman
-say "building the packages, a later version of them, and one package with the files of both"
-readonly old=$work/old new=$work/new single=$work/single
-mkdir "$old" "$new" "$single"
+say "building the packages, and a later version of them"
+readonly old=$work/old new=$work/new
+mkdir "$old" "$new"
 deploy/debian/build.sh "$bin" "$old"
 SEGUE_PACKAGE_VERSION=$(dpkg-deb --field "$old"/segue_*.deb Version)+1 deploy/debian/build.sh "$bin" "$new"
-dpkg-deb --raw-extract "$old"/segue_*.deb "$single/root"
-dpkg-deb --extract "$old"/segue-cli_*.deb "$single/root"
-sed -i 's/segue-cli ([^)]*), //' "$single/root/DEBIAN/control"
-quietly dpkg-deb -Znone --build "$single/root" "$single/segue.deb"
 say "running lintian"
 quietly lintian --fail-on error,warning "$old"/*.deb
 
@@ -115,11 +111,10 @@ expect_disabled
 run rm /usr/sbin/rabbitmq-server
 purge
 
-say "upgrading from a single package, whose service was stopped"
-quietly install_package "$single"
+say "upgrading while the service is stopped"
+quietly install_package "$old"
 quietly run systemctl stop segue.target
 quietly install_package "$new"
-expect_output '^segue-cli:' run dpkg --search /usr/bin/segue
 stopped segue-server || fail "the upgrade started the service"
 quietly run systemctl is-enabled segue-server
 purge

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the image as a single container, and follows docs/how-to/run-in-a-container.md.
+# Runs the image as a single container, and follows docs/how-to/run-one-process.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # shellcheck source=tests/deploy/test-lib.sh

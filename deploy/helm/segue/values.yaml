@@ -175,7 +175,7 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 
-# A definitions file in Segue's or RabbitMQ's format, as a mapping or as text (`--set-file definitions=FILE`). A change
+# A definitions file in RabbitMQ's format, as a mapping or as text (`--set-file definitions=FILE`). A change
 # restarts the nodes, which create the missing objects. See docs/how-to/manage-definitions.md.
 definitions:
 

@@ -71,8 +71,8 @@ nodes:
 {{- $service := print .Release.Name "-node" }}
 {{- range $number := until (int .Values.nodes.replicas) }}
 - id: {{ $service }}-{{ . }}
-  endpoint: tcp://{{ $service }}-{{ . }}.{{ $service }}:7101
-  listen: "tcp://[::]:7101"
+  endpoint: tcp://{{ $service }}-{{ . }}.{{ $service }}:7411
+  listen: "tcp://[::]:7411"
   metrics_listen: "[::]:15692"
   {{- with $.Values.nodes.zones }}
   {{- if ge $number (len .) }}{{ fail "nodes.zones must name a zone for every node" }}{{ end }}

@@ -1,5 +1,5 @@
 {{- if .Values.networkPolicy.enabled }}
-{{- range $role, $port := dict "node" 7101 "router" 5680 }}
+{{- range $role, $port := dict "node" 7411 "router" 5680 }}
 {{- $pods := dict "root" $ "role" $role }}
 ---
 apiVersion: networking.k8s.io/v1

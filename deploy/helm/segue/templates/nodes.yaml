@@ -12,7 +12,7 @@ spec:
   selector:
     {{- include "segue.selector" $node | nindent 4 }}
   ports:
-    - {name: cluster, port: 7101, targetPort: cluster}
+    - {name: cluster, port: 7411, targetPort: cluster}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -55,7 +55,7 @@ spec:
             - {name: SEGUE_ROUTER_KEY_FILE, value: /etc/segue/secrets/{{ $publicKey }}}
             {{- include "segue.entries" .Values.nodes.extraEnv | nindent 12 }}
           ports:
-            - {name: cluster, containerPort: 7101}
+            - {name: cluster, containerPort: 7411}
             - {name: metrics, containerPort: 15692}
           volumeMounts:
             - {name: config, mountPath: /etc/segue/config, readOnly: true}
