@@ -2,10 +2,14 @@
 
 import re
 import subprocess
+import sys
 
 import pytest
 
 from cluster import BIN, SOURCE, TIMEOUT
+
+sys.path.append(str(SOURCE / "scripts"))
+from check_links import anchors  # noqa: E402
 
 
 @pytest.fixture(scope="module")
@@ -16,22 +20,28 @@ def documents(tmp_path_factory):
 
 
 def mentioned_paths(file):
-    """Returns the paths in docs/ and deploy/ that `file` mentions. In C++, looks only at the strings."""
-    text = file.read_text()
+    """Returns the paths in docs/ and deploy/ that `file` mentions, with anchors. In C++, looks only at the strings."""
+    text = file.read_text().replace("dockerfile: deploy/Dockerfile", "")  # only a clone builds the image
     if file.suffix in (".cc", ".h"):
         without_comments = re.sub(r"(^|\s)//.*", "", text)
         text = re.sub(r'"\s+"', "", without_comments)  # joins the parts of a long string
-    return {path.rstrip(".") for path in re.findall(r"(?<!\.org/)(?<!\.com/)\b(?:docs|deploy)/[-./\w]*", text)}
+    return {path.rstrip(".") for path in re.findall(r"(?<!\.org/)(?<!\.com/)\b(?:docs|deploy)/[-./\w#]*", text)}
+
+
+def exists(documents, mention):
+    path, _, anchor = mention.partition("#")
+    return (documents / path).exists() and (not anchor or anchor in anchors(documents / path))
 
 
 def test_every_path_that_an_operator_is_sent_to_is_packaged(documents):
     files = [file for folder in ("cli", "client", "common", "node", "router", "server", "storage")
              for file in (SOURCE / folder).rglob("*") if file.suffix in (".cc", ".h", ".js", ".html", ".yaml")]
-    files += [*SOURCE.glob("deploy/debian/segue*"), *documents.glob("deploy/**/*.*")]
+    files += [*SOURCE.glob("deploy/debian/*"), *SOURCE.glob("deploy/standalone/*"), *documents.glob("deploy/**/*.*")]
+    files += SOURCE.glob("deploy/helm/segue/templates/*")
     mentions = {(file.name, path) for file in files for path in mentioned_paths(file)}
-    assert {("alerts.yaml", "docs/how-to/respond-to-alerts.md"),
+    assert {("alerts.yaml", "docs/how-to/respond-to-alerts.md#seguememberdown"),
             ("keygen.cc", "docs/how-to/secure-a-cluster.md")} <= mentions
-    assert [mention for mention in mentions if not (documents / mention[1]).exists()] == []
+    assert [mention for mention in mentions if not exists(documents, mention[1])] == []
 
 
 def test_relative_links_work(documents):
