@@ -109,6 +109,16 @@ class DefinitionsFileCommand : public SessionCommand {
       exit_code = fail(console, read.status().message(), kExitUsage);
       return std::nullopt;
     }
+    const auto is_elsewhere = [&](const DefinedObject& object) { return object.vhost != home; };
+    if (home != kDefaultVhost &&
+        std::ranges::any_of(objects_of(read->definitions, home), is_elsewhere)) {
+      exit_code = fail(console,
+                       fmt::format("{} has users or virtual hosts other than {}; select one with "
+                                   "--from-vhost, or pass --vhost / to read the whole file",
+                                   options.name, in_quotes(home)),
+                       kExitUsage);
+      return std::nullopt;
+    }
     return std::move(*read);
   }
   static void print_lines(Console& console, char mark, const std::vector<std::string>& lines) {

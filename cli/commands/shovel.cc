@@ -120,19 +120,18 @@ class ShovelCommand final : public Command {
 }  // namespace
 
 CommandEntry shovel_command() {
-  return {
-      "shovel", "move messages continuously from one AMQP broker to another",
-      "Works with any two AMQP 0-9-1 brokers, runs until it is interrupted, and reconnects after "
-      "failures. A message is acknowledged at the source only after the destination has "
-      "confirmed it. A refused or unroutable message stays at the source, and is retried. The "
-      "queues must exist. To keep a message's routing key, the command declares the fanout "
-      "exchange QUEUE.segue-moved.EXCHANGE at the destination.\n\n"
-      "A URL without a password takes it from SEGUE_FROM_PASSWORD or SEGUE_TO_PASSWORD. An "
-      "amqps:// URL may end in ?cacertfile=FILE&certfile=FILE&keyfile=FILE.\n\n"
-      "Examples:\n"
-      "  segue shovel --from amqp://ann@segue/ --queue orders --to amqp://ann@rabbit/\n"
-      "  segue shovel --from amqp://site-a/ -q out --to amqps://site-b/ --to-exchange events\n",
-      make_command<ShovelCommand>};
+  return {"shovel", "move messages continuously from one AMQP broker to another",
+          "Works with Segue and RabbitMQ, runs until it is interrupted, and reconnects after "
+          "failures. A message is acknowledged at the source only after the destination has "
+          "confirmed it. A refused or unroutable message stays at the source, and is retried. The "
+          "queues must exist. To keep a message's routing key, the command declares the fanout "
+          "exchange QUEUE.segue-moved.EXCHANGE at the destination.\n\n"
+          "A URL without a password takes it from SEGUE_FROM_PASSWORD or SEGUE_TO_PASSWORD. An "
+          "amqps:// URL may end in ?cacertfile=FILE&certfile=FILE&keyfile=FILE.\n\n"
+          "Examples:\n"
+          "  segue shovel --from amqp://ann@segue/ --queue orders --to amqp://ann@rabbit/\n"
+          "  segue shovel --from amqp://site-a/ -q out --to amqps://site-b/ --to-exchange events\n",
+          make_command<ShovelCommand>};
 }
 
 }  // namespace segue::cli

@@ -60,12 +60,15 @@ std::vector<std::string_view> names_inside(std::string_view schema) {
   return names;
 }
 
-/// Finds a key called `name` in any section, to diagnose wrong indentation.
+/// Finds the least nested key called `name` in any section, to diagnose wrong indentation.
 std::string_view key_elsewhere(std::string_view name) {
+  std::string_view found;
   for (const ConfigKey& key : config_keys()) {
-    if (last_part(key.path) == name) return key.path;
+    if (last_part(key.path) != name) continue;
+    if (found.empty() || std::ranges::count(key.path, '.') < std::ranges::count(found, '.'))
+      found = key.path;
   }
-  return {};
+  return found;
 }
 
 }  // namespace

@@ -194,6 +194,8 @@ class RabbitReader {
   void note_intended(std::string object, std::string text) {
     to_.notes.push_back({true, std::move(object), std::move(text)});
   }
+  /// The HTTP API also exports the arguments that had no effect, so dropping one loses nothing.
+  bool is_own_export() const { return is_export_ && !to_.from_rabbitmq; }
   /// Returns true if `check` has passed. Otherwise reports that `object` is left out.
   bool passes(const Status& check, const std::string& object) {
     if (!check) note(true, object, check.message());
@@ -243,6 +245,11 @@ class RabbitReader {
     const std::string name = members.text("name");
     v1::FieldTable metadata;
     FieldMap& labels = *metadata.mutable_fields() = settings_in(members, "metadata");
+    if (!labels.empty()) {
+      SEGUE_RETURN_IF_ERROR(
+          check_fields(*find_member(item, "metadata"), path + ".metadata",
+                       {"description", "tags", kDefaultQueueType, "protected_from_deletion"}));
+    }
     // These two may also be outside the metadata. A value of the wrong type is ignored there.
     Members outer(item, path);
     if (const std::string text = outer.text("description", ""); !text.empty())
@@ -273,7 +280,7 @@ class RabbitReader {
     to_.definitions.vhosts[name].set_name(name);
     if (!labels.empty()) *to_.definitions.vhosts[name].mutable_metadata() = metadata;
     const JsonValue* limits = find_member(item, "limits");
-    if (limits == nullptr || limits->is_null() || limits->is_array()) return {};
+    if (limits == nullptr || limits->empty() || (is_export_ && !limits->is_object())) return {};
     return take_limits(name, *limits, path + ".limits");
   }
   Status parameter(const JsonValue& item, const std::string& path) {
@@ -381,7 +388,7 @@ class RabbitReader {
       if (is_exchange_argument(type, argument)) {
         (*exchange.mutable_arguments())[argument] = arguments.at(argument);
       } else {
-        note(true, label,
+        note(!is_own_export(), label,
              fmt::format("its argument '{}' is not supported and is ignored", printable(argument)));
       }
     }
@@ -435,7 +442,7 @@ class RabbitReader {
       std::string why(why_unsupported(argument));
       const bool unknown = why.empty() && find_queue_argument(argument) == nullptr;
       if (why.empty()) why = unknown ? "is not supported" : "has no effect with this value";
-      note(unknown || argument == kDeduplicationPlugin, label,
+      note(!is_own_export() && (unknown || argument == kDeduplicationPlugin), label,
            fmt::format("its argument '{}' is ignored: it {}", printable(argument), why));
     }
     queue.set_vhost(*vhost);

@@ -21,6 +21,16 @@ constexpr std::size_t kImportWindow = 128;
 
 // ---- export
 
+/// Returns the parameter from which RabbitMQ takes the two limits that it knows.
+std::string limits_parameter_json(const v1::VhostDefinition& vhost) {
+  JsonWriter json;
+  json.begin_object().field("vhost", vhost.name()).field("name", "limits");
+  json.field("component", "vhost-limits").key("value").begin_object();
+  if (vhost.has_max_queues()) json.field("max-queues", vhost.max_queues());
+  if (vhost.has_max_sessions()) json.field("max-connections", vhost.max_sessions());
+  return json.end_object().end_object().take();
+}
+
 Reply export_definitions(Call& call) {
   ApiSession& session = call.session;
   const auto add = [&](JsonWriter& to, const std::string& row) {
@@ -34,6 +44,7 @@ Reply export_definitions(Call& call) {
   json.begin_object().field("rabbit_version", kRabbitMqVersion);
   json.field("rabbitmq_version", kRabbitMqVersion).field("product_name", "Segue");
   json.field("product_version", SEGUE_VERSION);
+  JsonWriter parameters, policies, queues, exchanges, bindings;
   if (!call.has("vhost")) {
     JsonWriter users, vhosts, permissions, topics;
     const auto add_user = [&](const v1::UserDescription& user) {
@@ -44,15 +55,18 @@ Reply export_definitions(Call& call) {
       return add(users, user_definition_json(user.definition()));
     };
     SEGUE_RETURN_IF_ERROR(each_user(session, {}, add_user));
-    SEGUE_RETURN_IF_ERROR(each_vhost(session, {}, [&](const auto& vhost) {
-      return add(vhosts, labeled_vhost_json(vhost.definition()));
-    }));
+    const auto add_vhost = [&](const v1::VhostDescription& described) {
+      const v1::VhostDefinition& vhost = described.definition();
+      if (vhost.has_max_queues() || vhost.has_max_sessions())
+        SEGUE_RETURN_IF_ERROR(add(parameters, limits_parameter_json(vhost)));
+      return add(vhosts, labeled_vhost_json(vhost));
+    };
+    SEGUE_RETURN_IF_ERROR(each_vhost(session, {}, add_vhost));
     section("users", users);
     section("vhosts", vhosts);
     section("permissions", permissions);
     section("topic_permissions", topics);
   }
-  JsonWriter parameters, policies, queues, exchanges, bindings;
   const ExportVisitor visitor{
       [&](const auto& one) {
         return add(exchanges, exchange_definition_json(session.vhost(), one));

@@ -283,6 +283,9 @@ def test_rabbitmq_and_segue_import_each_others_exports(rabbitmq, segue, exporter
         call("POST", "definitions", everything)
         call("PUT", "vhosts/copy", {})
         call("POST", "definitions/copy", one)
+        if exporter == "api":
+            assert call("GET", "vhost-limits/shop").json[0]["value"] == {"max-queues": 9}
+            call("DELETE", "parameters/vhost-limits/shop/limits")
         for vhost in "shop", "copy":
             exported = call("GET", f"definitions/{vhost}").json
             sections = "queues", "exchanges", "bindings", "policies", "parameters"

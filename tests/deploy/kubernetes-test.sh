@@ -106,7 +106,7 @@ ingress=ingress.enabled=true,ingress.host=segue.example.com
 # expect_plain COUNT OPTIONS: requires that many AMQP and HTTP listeners without TLS on the pod's address.
 expect_plain() {
   render --set "$2" >"$work/rendered.yaml"
-  [ "$(grep -cE '(amqp|http)_listen: 0' "$work/rendered.yaml")" -eq "$1" ] || fail "expected $1 plain ports with $2"
+  [ "$(grep -cE '(amqp|http)_listen: .?\[::]' "$work/rendered.yaml")" -eq "$1" ] || fail "expected $1 plain ports with $2"
 }
 expect_plain 0 $ingress
 expect_plain 2 console.tlsSecret=

@@ -89,11 +89,21 @@ def test_one_virtual_host_is_copied_to_another(source):
     report = source.segue("definitions", "import", "--from-vhost", "shop", "--vhost", "two",
                           stdin=EXPORTS["json"](source), code=1)
     assert "left out  users" in report
+    source.segue("definitions", "import", "--vhost", "two", stdin=EXPORTS["json"](source), code=64)
     for vhost in "one", "two":
         assert source.segue("definitions", "export", "--vhost", vhost) == exported
 
 
+def test_the_api_imports_its_own_export_of_arguments_that_have_no_effect(cluster, make_cluster):
+    cluster.api("PUT", "exchanges/%2F/e", {"type": "direct", "arguments": {"unknown": 1}})
+    cluster.api("PUT", "queues/%2F/q", {"durable": True, "arguments": {"unknown": 1}})
+    target = make_cluster(nodes=1)
+    target.api("POST", "definitions", cluster.get("definitions"), 204)
+    assert target.segue("definitions", "export") == cluster.segue("definitions", "export")
+
+
 @pytest.mark.parametrize("document, reason", [
+    ({"vhosts": [{"name": "v", "metadata": {"default_queue_typ": "quorum"}}]}, "unknown member 'default_queue_typ'"),
     ({"segue_definitions": 2}, "export the definitions again"),
     ({"exchanges": [{"name": "e", "type": "topic", "durabel": False}]}, "exchanges[0] has an unknown member 'durabel'"),
     ({"queues": [{"name": "good"}, {"name": "q", "arguments": {"x-max-lenght": 1}}]}, "did you mean 'x-max-length'"),

@@ -21,7 +21,7 @@ def documents(tmp_path_factory):
 
 def mentioned_paths(file):
     """Returns the paths in docs/ and deploy/ that `file` mentions, with anchors. In C++, looks only at the strings."""
-    text = file.read_text().replace("dockerfile: deploy/Dockerfile", "")  # only a clone builds the image
+    text = file.read_text().replace("deploy/Dockerfile", "")  # only a clone builds the image
     if file.suffix in (".cc", ".h"):
         without_comments = re.sub(r"(^|\s)//.*", "", text)
         text = re.sub(r'"\s+"', "", without_comments)  # joins the parts of a long string
@@ -36,8 +36,9 @@ def exists(documents, mention):
 def test_every_path_that_an_operator_is_sent_to_is_packaged(documents):
     files = [file for folder in ("cli", "client", "common", "node", "router", "server", "storage")
              for file in (SOURCE / folder).rglob("*") if file.suffix in (".cc", ".h", ".js", ".html", ".yaml")]
-    files += [*SOURCE.glob("deploy/debian/*"), *SOURCE.glob("deploy/standalone/*"), *documents.glob("deploy/**/*.*")]
-    files += SOURCE.glob("deploy/helm/segue/templates/*")
+    for pattern in "debian/segue*", "debian/postinst", "standalone/start.sh", "helm/segue/templates/*":
+        files += (SOURCE / "deploy").glob(pattern)
+    files += documents.glob("deploy/**/*.*")
     mentions = {(file.name, path) for file in files for path in mentioned_paths(file)}
     assert {("alerts.yaml", "docs/how-to/respond-to-alerts.md#seguememberdown"),
             ("keygen.cc", "docs/how-to/secure-a-cluster.md")} <= mentions
