@@ -8,7 +8,8 @@ umask 077
 for key in cluster.key router.key; do
   [ -e "$key" ] || segue keygen "$key"
 done
-[ -s admin-password ] || head -c 24 /dev/urandom | base64 >admin-password
+# Base32 needs no escaping in a URL.
+[ -s admin-password ] || head -c 20 /dev/urandom | base32 >admin-password
 # ca.crt is written last, so any other file without it is left from an interrupted start.
 if [ $# -gt 0 ] && [ ! -e ../etcd/ca.crt ]; then
   rm -f ../etcd/tls.*
