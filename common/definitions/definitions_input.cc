@@ -25,7 +25,7 @@ Result<ReadDefinitions> read_definitions(std::string_view text,
   ReadDefinitions read;
   if (const Status status = read_rabbitmq_definitions(*document, options, read); !status)
     return wrong(status);
-  if (read.from_rabbitmq) merge_mqtt_sessions(read.definitions);
+  merge_mqtt_sessions(read.definitions);
   return read;
 }
 

@@ -2369,11 +2369,15 @@ components:
           items:
             type: object
             properties:
-              component: {enum: [operator_policy]}
+              component: {enum: [operator_policy, vhost-limits]}
               inherit: {type: boolean}
               vhost: {type: string}
               name: {type: string}
-              value: {$ref: "#/components/schemas/Policy"}
+              value:
+                anyOf:
+                  - {$ref: "#/components/schemas/Policy"}
+                  - type: object
+                    properties: {max-queues: {type: integer}, max-connections: {type: integer}}
         policies: {type: array, items: {$ref: "#/components/schemas/Policy"}}
         queues: {type: array, items: {$ref: "#/components/schemas/Queue"}}
         exchanges: {type: array, items: {$ref: "#/components/schemas/Exchange"}}

@@ -123,7 +123,7 @@ TEST_F(DefinitionsCommand, ReportsRefusedObjectsAndImportsTheRest) {
   Connection connection = cluster_.connect();
   ASSERT_TRUE(connection.admin().declare_queue("a"));
   const std::string document = R"({"queues": [
-    {"name": "a", "durable": false}, 
+    {"name": "a", "durable": false},
     {"name": "c", "arguments": {"x-expires": 100000}}],
     "bindings": [{"source": "amq.fanout", "destination": "c"}, {"source": "amq.fanout", "destination": "b"}]})";
   const CommandResult dry_run = run({"import", "--dry-run"}, document);

@@ -230,7 +230,7 @@ TEST_F(SegueTool, CompletionQuotesQueueNamesWithoutExpandingThem) {
   const std::string trap = directory_.path() + "/trap";
   const std::string name = "it's $(touch " + trap + ") \\x41\n";
   ASSERT_EQ(run({"queue", "declare", name}).code, 0);
-  for (const char* line : {"queue purge it", "purge it", "publish --body x --queue it"}) {
+  for (const char* line : {"queue purge it", "browse it", "publish --body x --queue it"}) {
     EXPECT_EQ(complete(line), "1|" + name) << line;
   }
   EXPECT_FALSE(std::filesystem::exists(trap));

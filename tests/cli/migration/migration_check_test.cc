@@ -71,6 +71,7 @@ TEST_F(MigrationCheckTest, DeadLettersThatReachOnlyTemporaryQueuesAreAtRisk) {
   add_queue(source, "wait", {}, {{"x-dead-letter-exchange", "amq.direct"}});
   add_binding(source, "amq.topic", "wait", "resize");
   add_queue(source, "worker", {.auto_delete = true, .consumers = 1});
+  source.document.definitions.queues[key_of("worker")].set_durable(false);
   add_binding(source, "amq.direct", "worker", "resize");
   add_queue(source, "dead");
   add_binding(source, "amq.direct", "dead", "another key");

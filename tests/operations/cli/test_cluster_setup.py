@@ -129,7 +129,7 @@ def test_converts_a_brokers_settings_and_files(directory, tmp_path):
     certificate = {key: Path(path).name for key, path in make_certificate(tmp_path / "old", "shop").items()}
     segue("keygen", tmp_path / "old/clients-trust.key")
     (tmp_path / "old/cluster.yaml").write_text(
-        (SOURCE / "deploy/debian/cluster.yaml").read_text() + f"shards: 8\nhttp: {json.dumps(certificate)}\n"
+        (SOURCE / "deploy/debian/cluster.yaml").read_text() + f"shards: 8\ntls: {json.dumps(certificate)}\n"
         f"security: {{router_key_file: {tmp_path}/old/clients-trust.key}}\n")
     output = directory.init("a", "b", "c", "--from", "old/cluster.yaml", "--user", "boss", "--password-file", "-",
                             input="secret\n")
