@@ -11,7 +11,7 @@
 
 namespace segue::cli {
 
-/// Each note names one object, and appears only if it applies to the two brokers.
+/// The risks and differences that `segue migrate --check` reports for a pair of brokers.
 struct Findings {
   /// The durable work queues and the dead letters that could lose messages.
   std::vector<DefinitionNote> risks;

@@ -385,7 +385,8 @@ void AmqpLink::bind_fanout(Channel channel, const std::string& exchange, const s
                                {AMQP_FIELD_KIND_UTF8, {.bytes = declare.exchange}}};
   declare.arguments = {1, &alternate};
   send(channel, AMQP_EXCHANGE_DECLARE_METHOD, &declare);
-  // Removing a binding that does not exist changes nothing, but needs the permission to publish.
+  // Test the permission to publish to the exchange. This unbind needs the same permission, and
+  // changes nothing, because the binding does not exist.
   amqp_exchange_unbind_t unbind{};
   unbind.source = unbind.destination = declare.exchange;
   send(channel, AMQP_EXCHANGE_UNBIND_METHOD, &unbind);

@@ -14,7 +14,7 @@ namespace {
 // Subscribers' queues come and go, so the results of old declares must not accumulate.
 constexpr std::size_t kMaxKnownExchanges = 100'000;
 constexpr Duration kMissingQueueBackoff = std::chrono::milliseconds(500);
-// The operator may grant the missing permission while the shovel runs.
+// A refused declare is retried after this time, because the user may have gained the permission.
 constexpr Duration kRefusalBackoff = std::chrono::seconds(5);
 
 /// Returns true for the reply codes ACCESS_REFUSED, RESOURCE_LOCKED and PRECONDITION_FAILED.
@@ -59,7 +59,8 @@ PrivateExchanges::State PrivateExchanges::prepare(const std::string& name, const
     }
   }
   if (!std::exchange(is_open_, true)) link_->open_channel(kChannel);
-  // The count fails for a missing or exclusive queue, before an exchange is left behind.
+  // Check the queue first. If it is missing or exclusive, the broker closes the channel, so the
+  // declare that follows does not create an unused exchange.
   link_->count(kChannel, queue);
   link_->bind_fanout(kChannel, name, queue);
   declaring_ = {name, queue};

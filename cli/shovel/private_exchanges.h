@@ -11,7 +11,7 @@
 
 namespace segue::cli {
 
-/// Separates a queue's name from an exchange's name in the name of a private exchange.
+/// The middle part of a private exchange's name, as in QUEUE.segue-moved.EXCHANGE.
 inline constexpr std::string_view kPrivateExchangeInfix = ".segue-moved.";
 
 /// Returns the name of the private exchange through which the messages of `exchange` reach `queue`.

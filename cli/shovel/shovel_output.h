@@ -48,7 +48,7 @@ class ShovelOutput {
     bool forgotten = false;  // see forget()
     bool resent = false;     // was in flight when a connection was lost
     bool retried = false;    // was refused before
-    /// Replaces `target` if the message was last sent through one of the PrivateExchanges.
+    /// The private exchange to which the message was last published. Unset if it went to `target`.
     std::optional<AmqpTarget> private_target = {};
 
     const AmqpTarget& sent_to() const { return private_target ? *private_target : *target; }

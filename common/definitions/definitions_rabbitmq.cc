@@ -431,7 +431,8 @@ class RabbitReader {
     }
     const FieldMap effective = effective_arguments(queue);
     for (const std::string& argument : members.field_names("arguments")) {
-      // Keep a handwritten argument, so that a typing error does not create a different queue.
+      // In a handwritten file, keep an unknown argument so that check_queue() refuses it below.
+      // Dropping a misspelled argument would create a queue without the intended setting.
       if (is_standard_argument(argument) || (!is_export_ && why_unsupported(argument).empty()))
         continue;
       if (effective.contains(argument)) {

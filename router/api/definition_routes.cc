@@ -21,7 +21,8 @@ constexpr std::size_t kImportWindow = 128;
 
 // ---- export
 
-/// Returns the parameter from which RabbitMQ takes the two limits that it knows.
+/// Returns a virtual host's max-queues and max-connections as an entry of `parameters`. RabbitMQ
+/// imports them only from there, and ignores the `limits` of a virtual host.
 std::string limits_parameter_json(const v1::VhostDefinition& vhost) {
   JsonWriter json;
   json.begin_object().field("vhost", vhost.name()).field("name", "limits");
