@@ -12,6 +12,7 @@
 #include "client/operator_calls.h"
 #include "common/config/config_values.h"
 #include "common/definitions/import_notes.h"
+#include "common/definitions/mqtt_sessions.h"
 #include "common/rules/queue_arguments.h"
 
 namespace segue::cli {
@@ -273,9 +274,11 @@ class Migrate final : public SessionCommand {
   void each_action(const BrokerView& source, const Visit& visit) const {
     auto obstacles = find_obstacles(source);
     if (options_.plan.follows) obstacles.clear();
+    const EffectiveSettings settings(source);
     for (const auto& [key, queue] : source.document.definitions.queues) {
+      const Definitions::Key target(key.first, merged_queue_name(key.second));
       const bool follows =
-          options_.plan.follows && !matches_any(options_.plan.moved_patterns, key.second);
+          options_.plan.follows && !is_declared_moved(options_.plan, settings, target);
       const char* const action = obstacles.contains(key) ? "skip"
                                  : is_stream(queue)      ? "copy"
                                  : follows               ? "follow its consumers"

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "cli/migration/topology.h"
 #include "common/base/checksum.h"
 #include "common/definitions/mqtt_sessions.h"
 #include "common/rules/queue_arguments.h"
@@ -75,14 +74,8 @@ class Planner {
   /// Returns true if the queue's whole backlog must follow. It must not while another run takes
   /// messages from the destination, or two runs would pass them back and forth.
   bool has_moved(const Definitions::Key& target) const {
-    const std::vector<std::string>& patterns = settings_.moved_patterns;
-    if (!matches_any(patterns, target.second) || !destination_.state(target).migration_tags.empty())
-      return false;
-    // A move would restart the delay of a retry queue's messages, so a wildcard does not select
-    // one.
-    const v1::QueueDefinition queue = source_settings_.queue(target);
-    const bool may_delay = value_of(queue, kMessageTtl) && value_of(queue, kDeadLetterExchange);
-    return !may_delay || std::ranges::count(patterns, target.second) > 0;
+    return is_declared_moved(settings_, source_settings_, target) &&
+           destination_.state(target).migration_tags.empty();
   }
 
   ShovelRoute queue_route(const Definitions::Key& key, const Definitions::Key& target) const {
@@ -203,6 +196,16 @@ class Planner {
 };
 
 }  // namespace
+
+bool is_declared_moved(const PlanSettings& settings, const EffectiveSettings& source,
+                       const Definitions::Key& queue) {
+  const std::vector<std::string>& patterns = settings.moved_patterns;
+  if (!matches_any(patterns, queue.second)) return false;
+  const v1::QueueDefinition effective = source.queue(queue);
+  const bool may_delay =
+      value_of(effective, kMessageTtl) && value_of(effective, kDeadLetterExchange);
+  return !may_delay || std::ranges::count(patterns, queue.second) > 0;
+}
 
 std::string rabbitmq_origin(const PlanSettings& settings) {
   return "rabbitmq/" + settings.rabbitmq_name;

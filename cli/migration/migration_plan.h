@@ -10,6 +10,7 @@
 
 #include "cli/migration/broker.h"
 #include "cli/migration/mirrors.h"
+#include "cli/migration/topology.h"
 #include "cli/shovel/source_queue.h"
 
 namespace segue::cli {
@@ -19,7 +20,7 @@ struct PlanSettings {
   bool to_rabbitmq = false;
   /// If true, runs until it is interrupted, and moves messages only towards a consumer.
   bool follows = false;
-  /// The queues whose messages follow even without a consumer; see matches_any().
+  /// The queues whose messages follow even without a consumer; see is_declared_moved().
   std::vector<std::string> moved_patterns = {};
   std::optional<std::uint64_t> rate = {};  // messages per second
   std::string rabbitmq_name = {};          // identifies that cluster
@@ -46,6 +47,11 @@ struct MigrationPlan {
   std::vector<Definitions::Key> exchanges_to_delete;  // in RabbitMQ
   std::vector<std::string> notes;                     // for the operator; later plans repeat them
 };
+
+/// Returns true if `settings.moved_patterns` select the queue. A move restarts the delay of a retry
+/// queue's messages, so only its exact name selects such a queue.
+bool is_declared_moved(const PlanSettings& settings, const EffectiveSettings& source,
+                       const Definitions::Key& queue);
 
 /// Returns the AmqpTarget::origin of the copies of RabbitMQ's streams.
 std::string rabbitmq_origin(const PlanSettings& settings);

@@ -445,6 +445,42 @@ def test_an_auto_delete_work_queue_gets_its_jobs_on_either_broker(source, target
     eventually(lambda: names(source, "queues") == names(target, "queues") == {"q", "probe", "probe-back"})
 
 
+def test_a_restarted_run_deletes_the_placeholder_of_the_previous_one(source, target):
+    probe = Probe(source, target)
+    worker = open_channel(target)
+    worker.declare("jobs", auto_delete=True)
+    worker.consume("jobs")
+    first = follow(source, target)
+    eventually(lambda: "jobs" in names(source, "queues"))
+    first.kill()
+    first.wait()
+
+    follow(source, target)
+    probe()
+    worker.connection.close()
+    eventually(lambda: "jobs" not in names(source, "queues"))
+
+
+def test_a_wildcard_does_not_move_a_retry_queue(source, target):
+    delay = {"x-message-ttl": 600_000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"}
+    for name in "q.retry", "q.named":
+        open_channel(source).declare(name, arguments=delay)
+    for name in "q", "q.retry", "q.named":
+        fill(source, name, numbered(3))
+    options = "--moved", "q*", "--moved", "q.named"
+    # Without a terminal, the command prints its plan and stops.
+    plan = target.spawn("migrate", "--from", api_url(source), "--follow", *options, stdin=subprocess.DEVNULL,
+                        stdout=subprocess.PIPE).communicate(timeout=TIMEOUT)[0]
+    assert dict(re.findall(r"^/ +(\S+) +3 +3 B +0 +(.+)$", plan, re.MULTILINE)) == {
+        "q": "move", "q.named": "move", "q.retry": "follow its consumers"}
+
+    probe = Probe(source, target)
+    follow(source, target, *options)
+    eventually(lambda: "q.named" in names(target, "queues") and length(target, "q") == length(target, "q.named") == 3)
+    probe()
+    assert length(source, "q.retry") == 3
+
+
 def test_the_whole_backlog_of_a_moved_queue_follows_without_a_consumer(source, target):
     fill(source, "q", numbered(1000))
     probe = Probe(source, target)
