@@ -98,8 +98,11 @@ class Checker {
   void differs(std::string object, std::string text) {
     findings_.differences.push_back({false, std::move(object), std::move(text)});
   }
+  void at_risk(std::string object, std::string text) {
+    findings_.risks.push_back({false, std::move(object), std::move(text)});
+  }
   void at_risk(const Definitions::Key& queue, std::string text) {
-    findings_.risks.push_back({false, queue_label(queue), std::move(text)});
+    at_risk(queue_label(queue), std::move(text));
   }
 
   void check_settings(const Definitions::Key& key, const v1::QueueDefinition& effective) {
@@ -211,9 +214,9 @@ class Checker {
           continue;
         const std::string exchange = private_exchange_name(binding.queue(), binding.exchange());
         if (write->match(exchange) == kYes) continue;
-        differs(fmt::format("user {}", in_quotes(permission.user())),
-                fmt::format("may not write to exchanges such as {} on RabbitMQ; grant that if it "
-                            "publishes retries to a message's own exchange, as Celery does",
+        at_risk(fmt::format("user {}", in_quotes(permission.user())),
+                fmt::format("would lose a retry that it publishes to a moved message's exchange, "
+                            "as Celery does; let it write to exchanges such as {} on RabbitMQ",
                             in_quotes(exchange)));
         break;
       }

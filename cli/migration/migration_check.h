@@ -13,7 +13,7 @@ namespace segue::cli {
 
 /// The risks and differences that `segue migrate --check` reports for a pair of brokers.
 struct Findings {
-  /// The durable work queues and the dead letters that could lose messages.
+  /// The durable work queues, dead letters and retries that could lose messages.
   std::vector<DefinitionNote> risks;
   /// What else the applications may notice.
   std::vector<DefinitionNote> differences;

@@ -64,7 +64,7 @@ TEST_F(MigrationCheckTest, NamesAWorkerThatCouldNotPublishARetry) {
   permit("prefix", "^celery", "^celery");
   permit("publisher", "", "^celery$");
   permit("reader", "^celery$", "");
-  EXPECT_THAT(differences(), ElementsAre("user 'exact'"));
+  EXPECT_THAT(risks(), ElementsAre("user 'exact'"));
 }
 
 TEST_F(MigrationCheckTest, DeadLettersThatReachOnlyTemporaryQueuesAreAtRisk) {
