@@ -59,7 +59,7 @@ bool contains(const List& list, std::string_view name) {
   return std::ranges::count(list, name) > 0;
 }
 
-/// Returns true for the keys of mirroring, federation and storage, which Segue lacks.
+/// Returns true for the keys that configure RabbitMQ's mirroring, federation or storage.
 bool is_rabbitmq_policy_key(const std::string& key) {
   return key.starts_with("ha-") || key.starts_with("federation-") ||
          contains(kIgnoredArguments, "x-" + key);
@@ -428,6 +428,9 @@ class RabbitReader {
     if (!arguments.contains("x-queue-type") &&
         (is_export_ ? contains(kQueueTypes, type) : !type.empty())) {
       (*queue.mutable_arguments())["x-queue-type"].set_string_value(type);
+    } else if (!is_export_ && !type.empty() && type != arguments["x-queue-type"].string_value()) {
+      note(true, label,
+           fmt::format("its type '{}' differs from its argument 'x-queue-type'", printable(type)));
     }
     const FieldMap effective = effective_arguments(queue);
     for (const std::string& argument : members.field_names("arguments")) {
