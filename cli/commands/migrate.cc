@@ -278,7 +278,7 @@ class Migrate final : public SessionCommand {
     for (const auto& [key, queue] : source.document.definitions.queues) {
       const Definitions::Key target(key.first, merged_queue_name(key.second));
       const bool follows =
-          options_.plan.follows && !is_declared_moved(options_.plan, settings, target);
+          options_.plan.follows && !is_selected_as_moved(options_.plan, settings, target);
       const char* const action = obstacles.contains(key) ? "skip"
                                  : is_stream(queue)      ? "copy"
                                  : follows               ? "follow its consumers"

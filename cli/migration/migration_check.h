@@ -13,7 +13,7 @@ namespace segue::cli {
 
 /// The risks and differences that `segue migrate --check` reports for a pair of brokers.
 struct Findings {
-  /// The durable work queues, dead letters and retries that could lose messages.
+  /// The queues and users whose settings could cause a loss of messages during the migration.
   std::vector<DefinitionNote> risks;
   /// What else the applications may notice.
   std::vector<DefinitionNote> differences;

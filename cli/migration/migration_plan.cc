@@ -74,7 +74,7 @@ class Planner {
   /// Returns true if the queue's whole backlog must follow. It must not while another run takes
   /// messages from the destination, or two runs would pass them back and forth.
   bool has_moved(const Definitions::Key& target) const {
-    return is_declared_moved(settings_, source_settings_, target) &&
+    return is_selected_as_moved(settings_, source_settings_, target) &&
            destination_.state(target).migration_tags.empty();
   }
 
@@ -197,8 +197,8 @@ class Planner {
 
 }  // namespace
 
-bool is_declared_moved(const PlanSettings& settings, const EffectiveSettings& source,
-                       const Definitions::Key& queue) {
+bool is_selected_as_moved(const PlanSettings& settings, const EffectiveSettings& source,
+                          const Definitions::Key& queue) {
   const std::vector<std::string>& patterns = settings.moved_patterns;
   if (!matches_any(patterns, queue.second)) return false;
   const v1::QueueDefinition effective = source.queue(queue);

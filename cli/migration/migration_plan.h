@@ -20,7 +20,8 @@ struct PlanSettings {
   bool to_rabbitmq = false;
   /// If true, runs until it is interrupted, and moves messages only towards a consumer.
   bool follows = false;
-  /// The queues whose messages follow even without a consumer; see is_declared_moved().
+  /// The name patterns of --moved. A selected queue's messages are moved even if the queue has no
+  /// consumer at the destination; see is_selected_as_moved().
   std::vector<std::string> moved_patterns = {};
   std::optional<std::uint64_t> rate = {};  // messages per second
   std::string rabbitmq_name = {};          // identifies that cluster
@@ -48,10 +49,10 @@ struct MigrationPlan {
   std::vector<std::string> notes;                     // for the operator; later plans repeat them
 };
 
-/// Returns true if `settings.moved_patterns` select the queue. A move restarts the delay of a retry
-/// queue's messages, so only its exact name selects such a queue.
-bool is_declared_moved(const PlanSettings& settings, const EffectiveSettings& source,
-                       const Definitions::Key& queue);
+/// Returns true if `settings.moved_patterns` select the queue. A wildcard does not select a retry
+/// queue, which has a TTL and a dead-letter exchange, because moving a message restarts its TTL.
+bool is_selected_as_moved(const PlanSettings& settings, const EffectiveSettings& source,
+                          const Definitions::Key& queue);
 
 /// Returns the AmqpTarget::origin of the copies of RabbitMQ's streams.
 std::string rabbitmq_origin(const PlanSettings& settings);

@@ -59,7 +59,8 @@ bool contains(const List& list, std::string_view name) {
   return std::ranges::count(list, name) > 0;
 }
 
-/// Returns true for the keys that configure RabbitMQ's mirroring, federation or storage.
+/// Returns true if the policy key configures RabbitMQ's mirroring, federation or storage. Such a
+/// key is not a typing error, so it does not make a handwritten file invalid.
 bool is_rabbitmq_policy_key(const std::string& key) {
   return key.starts_with("ha-") || key.starts_with("federation-") ||
          contains(kIgnoredArguments, "x-" + key);

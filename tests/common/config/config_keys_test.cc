@@ -122,7 +122,7 @@ std::optional<KeyLine> parse_key_line(std::string_view line) {
   key.indent = length - line.size() - (key.commented_out ? 2 : 0);
   line.remove_prefix(end + 1);
   if (line.starts_with(' ')) key.value = line.substr(line.find_first_not_of(' '));
-  // YAML needs quotes around an address that starts with a bracket.
+  // Remove the quotes that YAML requires around an IPv6 address such as "[::]:5672".
   if (key.value.starts_with("\"[")) key.value = key.value.substr(1, key.value.size() - 2);
   return key;
 }
