@@ -215,8 +215,9 @@ class Checker {
         const std::string exchange = private_exchange_name(binding.queue(), binding.exchange());
         if (write->match(exchange) == kYes) continue;
         at_risk(fmt::format("user {}", in_quotes(permission.user())),
-                fmt::format("would lose a retry that it publishes to a moved message's exchange, "
-                            "as Celery does; let it write to exchanges such as {} on RabbitMQ",
+                fmt::format("may not write to exchanges such as {} on RabbitMQ, so a retry that it "
+                            "publishes there is lost; grant that permission if the user runs "
+                            "Celery or similar workers",
                             in_quotes(exchange)));
         break;
       }

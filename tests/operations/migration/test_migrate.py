@@ -301,6 +301,18 @@ def test_the_check_names_backlogs_and_differences(source, target):
     assert len(target.get("queues")) == 1
 
 
+def test_the_check_fails_until_a_worker_may_publish_its_retries(source, target):
+    open_channel(source).call(spec.Queue.Bind(queue="q", exchange="amq.direct", routing_key="job"))
+    source.api("PUT", "users/worker", {"password": "secret", "tags": ""})
+
+    def check(write, code):
+        source.api("PUT", "permissions/%2F/worker", {"configure": "", "read": "^q$", "write": write})
+        return target.segue("migrate", "--from", api_url(source), "--check", code=code)
+
+    assert re.search(r"at risk +user 'worker': .*'q.segue-moved.amq.direct'", check("^amq.direct$", code=1))
+    assert "at risk" not in check("amq.direct$", code=0)
+
+
 def test_amqp10_messages_and_durable_stomp_subscriptions_move(make_broker):
     source, target = (make_broker(stomp_listen=f"127.0.0.1:{reserve_port()}") for _ in range(2))
     check_migration(api_url(source), source.address(listener="amqp"), source.address(listener="stomp"), LOGIN, target)
