@@ -184,17 +184,17 @@ TEST(Definitions, AcceptTheFieldsThatRabbitMqExports) {
 }
 
 TEST(Definitions, RefuseAHandwrittenFileOfWhichSomethingWouldBeLost) {
-  for (
-      const auto& [list, reason] : std::map<std::string, std::string>{
-          {R"("queues": [{"name": "a", "arguments": {"x-max-lenght": 1}}])", "'x-max-length'?"},
-          {R"("queues": [{"name": "a", "arguments": {"x-retry-delay": "5s"}}])", "an integer"},
-          {R"("queues": [{"name": "a", "type": "quorom"}])", "'quorom'"},
-          {R"("queues": [{"name": "a", "type": "stream", "arguments": {"x-queue-type": "quorum"}}])",
-           "'stream'"},
-          {R"("queues": [{"name": "a"}, {"name": "a"}])", "twice"},
-          {R"("vhosts": [{"name": "v", "limits": {"max-queues": "5"}}])", "integer"},
-          {R"("vhosts": [{"name": "v", "limits": {"max_queues": 5}}])", "'max_queues'"},
-          {R"("policies": [{"name": "p", "pattern": "", "definition": {"ttl": 1}}])", "'ttl'"}}) {
+  const std::map<std::string, std::string> reasons = {
+      {R"("queues": [{"name": "a", "arguments": {"x-max-lenght": 1}}])", "'x-max-length'?"},
+      {R"("queues": [{"name": "a", "arguments": {"x-retry-delay": "5s"}}])", "an integer"},
+      {R"("queues": [{"name": "a", "type": "quorom"}])", "'quorom'"},
+      {R"("queues": [{"name": "a", "type": "stream", "arguments": {"x-queue-type": "quorum"}}])",
+       "'stream'"},
+      {R"("queues": [{"name": "a"}, {"name": "a"}])", "twice"},
+      {R"("vhosts": [{"name": "v", "limits": {"max-queues": "5"}}])", "integer"},
+      {R"("vhosts": [{"name": "v", "limits": {"max_queues": 5}}])", "'max_queues'"},
+      {R"("policies": [{"name": "p", "pattern": "", "definition": {"ttl": 1}}])", "'ttl'"}};
+  for (const auto& [list, reason] : reasons) {
     const std::string error = read_definitions("{" + list + "}", {}).status().message();
     EXPECT_NE(error.find("] cannot be imported as written"), std::string::npos) << list;
     EXPECT_NE(error.find(reason), std::string::npos) << error;
