@@ -304,7 +304,7 @@ void NodeSnapshot::write_queues(metrics::Report& report) const {
     }
   };
   // Most queues never discard a message, so a series starts with its first message.
-  const auto add_discards = [&](std::uint64_t DiscardCounts::Count::*field) {
+  const auto add_discards = [&](std::uint64_t DiscardCounts::Count::* field) {
     for (const auto& queue : by_name) {
       queue.second.discards.each([&](const char* reason, const DiscardCounts::Count& count) {
         if (count.*field == 0) return;

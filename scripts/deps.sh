@@ -10,7 +10,7 @@ group_build=(g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotob
   nlohmann-json3-dev libxxhash-dev libpcre2-dev libre2-dev libsodium-dev libboost1.81-dev libssl-dev
   prometheus-cpp-dev libcurl4-openssl-dev librabbitmq-dev libcpp-jwt-dev libjs-chart.js
   libgtest-dev libgmock-dev librapidcheck-dev)
-group_test=(clang lld libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest zsh)
+group_test=(clang lld libclang-rt-14-dev llvm "$clang_format" clang-tidy shellcheck python3-pytest zsh)
 # For the HTTP API, the metrics and the console.
 group_test+=(python3-yaml python3-jsonschema openssl prometheus chromium chromium-driver python3-selenium)
 # For token logins.

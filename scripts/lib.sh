@@ -2,6 +2,9 @@
 # shellcheck shell=bash
 
 jobs=${SEGUE_JOBS:-$(nproc)}
+# Each version formats some code differently. Debian 12, Debian 13 and Ubuntu 24.04 all have this one.
+# shellcheck disable=SC2034  # other scripts use it
+clang_format=clang-format-19
 
 say() { printf '==> %s\n' "$*" >&2; }
 

@@ -37,7 +37,7 @@ done
 scripts/deps.sh --quiet test
 failed=0
 
-cpp_files | xargs -0 -r -P "$jobs" -n 50 clang-format --dry-run --Werror || {
+cpp_files | xargs -0 -r -P "$jobs" -n 50 "$clang_format" --dry-run --Werror || {
   say "some files are not formatted; run ./dev fmt"
   failed=1
 }

@@ -21,7 +21,7 @@ Status wrong_line(std::string message) {
 
 struct TextProperty {
   std::string_view name;
-  std::string client::Properties::*member;
+  std::string client::Properties::* member;
 };
 
 constexpr TextProperty kTexts[] = {

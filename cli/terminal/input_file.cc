@@ -19,7 +19,7 @@ constexpr std::size_t kBlockBytes = std::size_t{256} << 10;
 
 InputFile::InputFile(Console& console, int fd, bool owned, std::string name)
     : console_(&console), fd_(fd), owned_(owned), name_(std::move(name)) {
-  struct stat status {};
+  struct stat status{};
   if (::fstat(fd, &status) == 0 && S_ISREG(status.st_mode)) {
     total_bytes_ = static_cast<std::size_t>(status.st_size);
   }

@@ -173,7 +173,7 @@ bool CatalogState::has_kept(const v1::QueueDefinition& queue) const {
 }
 
 template <typename Map, typename Definition>
-typename Map::mapped_type CatalogState::share(const Definition& definition, Map CatalogState::*map,
+typename Map::mapped_type CatalogState::share(const Definition& definition, Map CatalogState::* map,
                                               const typename Map::key_type& key) const {
   if (previous_ != nullptr && (previous_->*map).contains(key)) {
     const auto& known = (previous_->*map).at(key);

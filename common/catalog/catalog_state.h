@@ -200,7 +200,7 @@ class CatalogState {
   void store(const v1::CatalogChange& change);
   /// Returns a copy of `definition`, or the equal one under `key` in the `map` of `previous_`.
   template <typename Map, typename Definition>
-  typename Map::mapped_type share(const Definition& definition, Map CatalogState::*map,
+  typename Map::mapped_type share(const Definition& definition, Map CatalogState::* map,
                                   const typename Map::key_type& key) const;
   void set_vhost(const v1::VhostDefinition& definition);
   void remove_vhost(const std::string& name);

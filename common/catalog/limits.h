@@ -28,7 +28,7 @@ struct Limit {
 };
 
 #define SEGUE_LIMIT(Type, field, api_name) \
-  { #field, api_name, &Type::has_##field, &Type::field, &Type::set_##field, &Type::clear_##field }
+  {#field, api_name, &Type::has_##field, &Type::field, &Type::set_##field, &Type::clear_##field}
 
 inline constexpr std::array<Limit<v1::VhostDefinition>, 5> kVhostLimits = {{
     SEGUE_LIMIT(v1::VhostDefinition, max_queues, "max-queues"),

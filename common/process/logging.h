@@ -45,7 +45,8 @@ class LogValue {
     return static_cast<std::int64_t>(value);
   }
   template <std::unsigned_integral T>
-  requires(!std::same_as<T, bool>) static Variant convert(T value) {
+    requires(!std::same_as<T, bool>)
+  static Variant convert(T value) {
     return static_cast<std::uint64_t>(value);
   }
   static Variant convert(double value) { return value; }

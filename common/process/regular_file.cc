@@ -32,7 +32,7 @@ Status too_many_bytes(const std::string& bytes, std::size_t max_bytes) {
 }
 
 Result<std::string> read_open(int fd, std::size_t max_bytes) {
-  struct stat file {};
+  struct stat file{};
   if (::fstat(fd, &file) != 0) return failed();
   SEGUE_RETURN_IF_ERROR(check_regular(file));
   const auto size = static_cast<std::size_t>(file.st_size);
@@ -56,7 +56,7 @@ Result<std::string> read_open(int fd, std::size_t max_bytes) {
 
 Result<std::string> read_regular_file(const std::string& path, std::size_t max_bytes) {
   // Check the type first, because merely opening some devices has side effects.
-  struct stat file {};
+  struct stat file{};
   if (::stat(path.c_str(), &file) != 0) return failed();
   SEGUE_RETURN_IF_ERROR(check_regular(file));
   const int fd = ::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);

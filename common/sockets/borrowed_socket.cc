@@ -16,7 +16,7 @@ namespace {
 
 /// Returns 0 if `descriptor` is not an open socket.
 std::uint64_t socket_inode(int descriptor) {
-  struct stat status {};
+  struct stat status{};
   return fstat(descriptor, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
 }
 

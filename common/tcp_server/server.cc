@@ -187,9 +187,7 @@ Result<std::string> Server::listen(const std::string& address, std::string_view 
           }
           sockets.hand_over(id, socket->release());
         },
-        [&sockets, id] {
-          sockets.report({Event::kHandshaking, id});
-        });
+        [&sockets, id] { sockets.report({Event::kHandshaking, id}); });
   };
   return running.accept_on(address, serve, &sockets);
 }

@@ -12,7 +12,7 @@ namespace segue::node {
 
 /// At most one timer for each lane, ordered by due time in Unix milliseconds. This is a binary heap
 /// in which each lane stores its own index in the member `kSlot`. Reactor thread only.
-template <std::uint32_t Lane::*kSlot>
+template <std::uint32_t Lane::* kSlot>
 class LaneTimers {
  public:
   /// These return kNever if there is no such timer.

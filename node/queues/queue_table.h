@@ -23,7 +23,7 @@ namespace segue::node {
 
 /// An unordered set of queues or sub-queues with O(1) insertion and removal. Each entry stores its
 /// own index in the member `kSlot`.
-template <typename Entry, std::uint32_t Entry::*kSlot>
+template <typename Entry, std::uint32_t Entry::* kSlot>
 class QueueList {
  public:
   bool empty() const { return queues_.empty(); }

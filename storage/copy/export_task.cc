@@ -19,12 +19,12 @@ void ExportTask::close() {
   closed_ = true;
   log_reader_.reset();
   held_.end_export();
-  context_.executor.post(
-      job_of([this] { return reader_.close(); },
-             [self = shared_from_this()](const Status& status) {
-               if (!status)
-                 self->context_.segments.log.warn("export_not_removed", {{"reason", status}});
-             }));
+  context_.executor.post(job_of([this] { return reader_.close(); },
+                                [self = shared_from_this()](const Status& status) {
+                                  if (!status)
+                                    self->context_.segments.log.warn("export_not_removed",
+                                                                     {{"reason", status}});
+                                }));
 }
 
 // ---- the snapshot

@@ -78,7 +78,7 @@ void FileReleaser::keep(FileDescriptor descriptor) {
 }
 
 bool FileReleaser::truncate_gradually(int descriptor) {
-  struct stat info {};
+  struct stat info{};
   // Do not truncate a file that still has a hard link, for example from a backup.
   if (::fstat(descriptor, &info) != 0 || info.st_nlink != 0) return true;
   if (!is_only_descriptor(descriptor)) return errno != EAGAIN;

@@ -158,7 +158,7 @@ Status PosixFile::truncate(std::uint64_t size) {
 }
 
 Result<std::uint64_t> PosixFile::size() {
-  struct stat info {};
+  struct stat info{};
   if (::fstat(descriptor_.get(), &info) != 0) return system_error(path(), "get file size", errno);
   return static_cast<std::uint64_t>(info.st_size);
 }

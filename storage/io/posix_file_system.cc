@@ -82,7 +82,7 @@ int open_retrying(const std::string& path, int flags) {
 
 /// Returns "a directory" or "a pipe" for an error message, or "" for a regular file or a device.
 std::string irregular_file_type(int descriptor) {
-  struct stat info {};
+  struct stat info{};
   if (::fstat(descriptor, &info) != 0) return {};
   return S_ISDIR(info.st_mode) ? "a directory" : S_ISFIFO(info.st_mode) ? "a pipe" : "";
 }
@@ -96,7 +96,7 @@ Status wrong_file_type(const std::string& path, const std::string& type) {
 /// Describes the process that holds the file's flock, for an error message.
 std::string lock_holder(int descriptor) {
   constexpr const char* kUnknownHolder = "another process";
-  struct stat info {};
+  struct stat info{};
   std::ifstream locks("/proc/locks");
   if (::fstat(descriptor, &info) != 0) return kUnknownHolder;
   // A line of /proc/locks looks like "3: FLOCK  ADVISORY  WRITE 25750 fe:00:10993745 0 EOF". Here
@@ -165,7 +165,7 @@ Status PosixFileSystem::remove(const std::string& path) {
   if (::unlink(path.c_str()) != 0) {
     return errno == ENOENT ? Status::ok() : system_error(path, "remove", errno);
   }
-  struct stat info {};
+  struct stat info{};
   if (kept.get() >= 0 && ::fstat(kept.get(), &info) == 0 &&
       info.st_blocks >= kSlowToRelease / S_BLKSIZE) {
     releaser_.release(std::move(kept));
@@ -203,8 +203,8 @@ Status PosixFileSystem::sync_unopened(const std::string& path, int error_number)
   std::unique_lock guard(mutex_);
   const std::shared_ptr<FileDescriptor> held = lock_file_.lock();
   guard.unlock();
-  struct stat target {};
-  struct stat locked {};
+  struct stat target{};
+  struct stat locked{};
   if (!is_out_of_descriptors(error_number) || held == nullptr ||
       ::stat(path.c_str(), &target) != 0 || ::fstat(held->get(), &locked) != 0 ||
       target.st_dev != locked.st_dev) {
@@ -237,7 +237,7 @@ bool PosixFileSystem::exists(const std::string& path) {
 }
 
 Result<std::uint64_t> PosixFileSystem::free_bytes(const std::string& path) {
-  struct statvfs info {};
+  struct statvfs info{};
   int result = 0;
   do {
     result = ::statvfs(path.c_str(), &info);

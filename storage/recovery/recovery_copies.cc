@@ -23,9 +23,11 @@ struct Source {
 
   bool is_source_of(const FoundCopy& copy) const {
     return named.segment.generation < copy.segment.generation &&
-           std::any_of(parts.begin(), parts.end(), [&](const auto& part) {
-             return part.first <= copy.replaced_last && part.second >= copy.replaced_first;
-           });
+           std::any_of(
+               parts.begin(), parts.end(),
+               [&](const auto& part) {
+                 return part.first <= copy.replaced_last && part.second >= copy.replaced_first;
+               });
   }
   /// Records that the compacted segment `copy` replaces some or all of this segment.
   void subtract(const FoundCopy& copy) {

@@ -135,14 +135,14 @@ class Variants {
   explicit Variants(const Op& op) : op_(op) {}
 
   template <typename T>
-  Variants& set(T Op::*member, const T& value) {
+  Variants& set(T Op::* member, const T& value) {
     if (op_.*member == value) return *this;
     Op variant = op_;
     variant.*member = value;
     found_.push_back(variant);
     return *this;
   }
-  Variants& without(Table Op::*member) {
+  Variants& without(Table Op::* member) {
     for (const auto& [name, value] : op_.*member) {
       Op variant = op_;
       (variant.*member).erase(name);

@@ -37,9 +37,11 @@ class Value {
   // The constructors are implicit so that a Table can be written as {{"x-retries", 3}}.
   // NOLINTBEGIN(google-explicit-constructor)
   template <typename T>
-  requires std::is_same_v<T, bool> Value(T value) : value_(value) {}
+    requires std::is_same_v<T, bool>
+  Value(T value) : value_(value) {}
   template <std::integral T>
-  requires(!std::is_same_v<T, bool>) Value(T value) : value_(static_cast<std::int64_t>(value)) {}
+    requires(!std::is_same_v<T, bool>)
+  Value(T value) : value_(static_cast<std::int64_t>(value)) {}
   Value(double value) : value_(value) {}
   Value(const char* value) : value_(std::string(value)) {}
   Value(std::string value) : value_(std::move(value)) {}

@@ -27,7 +27,7 @@ constexpr NarrowNumber kNarrowNumbers[] = {
 
 /// Returns the narrow number with this `key` in its `member`, or null.
 template <typename Key>
-const NarrowNumber* find_narrow(Key NarrowNumber::*member, Key key) {
+const NarrowNumber* find_narrow(Key NarrowNumber::* member, Key key) {
   const NarrowNumber* const found = std::ranges::find(kNarrowNumbers, key, member);
   return found == std::end(kNarrowNumbers) ? nullptr : found;
 }

@@ -22,7 +22,7 @@ Status set_control(const std::filesystem::path& file, const std::string& value) 
 
 /// Returns "major:minor" of the disk that stores `path`. Limits do not apply to partitions.
 std::string disk_of(const std::string& path) {
-  struct stat info {};
+  struct stat info{};
   ::stat(path.c_str(), &info);
   std::string device = fmt::format("{}:{}", major(info.st_dev), minor(info.st_dev));
   const std::string directory = "/sys/dev/block/" + device;

@@ -381,7 +381,9 @@ TEST_F(CatalogDbTest, ReplacesAllByASnapshot) {
 }
 
 TEST_F(CatalogDbTest, RejectsAFileThatIsNotACatalog) {
-  { std::ofstream(path()) << std::string(5000, 'x'); }
+  {
+    std::ofstream(path()) << std::string(5000, 'x');
+  }
   const auto catalog = CatalogDb::open(path());
   EXPECT_EQ(catalog.status().code(), Code::kCorruption);
   EXPECT_NE(catalog.status().message().find(path()), std::string::npos);

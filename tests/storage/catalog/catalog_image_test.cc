@@ -23,7 +23,9 @@ class CatalogImageTest : public ::testing::Test {
  protected:
   void SetUp() override {
     const std::string path = directory_.path() + "/catalog.db";
-    { (void)CatalogDb::open(path).value()->apply(entries(1, 30)); }
+    {
+      (void)CatalogDb::open(path).value()->apply(entries(1, 30));
+    }
     auto catalog = CatalogDb::open(path).value();
     for (std::uint64_t index = 31; index <= 34; ++index) {
       ASSERT_TRUE(catalog->apply(entries(index, index)).is_ok());

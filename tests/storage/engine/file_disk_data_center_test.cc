@@ -59,7 +59,9 @@ bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, CrashCounter& cr
   files.crash(random);
   if (random.below(3) == 0) {
     files.halt_at(1 + random.below(30));
-    { const ModelNode node(files); }
+    {
+      const ModelNode node(files);
+    }
     files.crash(random);
   }
   ModelNode node(files);

@@ -270,7 +270,9 @@ bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& c
   files.crash(random);
   for (std::uint64_t again = random.below(3); again > 0; --again) {
     files.halt_at(1 + random.below(60));
-    { const ModelNode node(files, kSegmentBytes, random_steps(nth)); }
+    {
+      const ModelNode node(files, kSegmentBytes, random_steps(nth));
+    }
     files.crash(random);
   }
   ModelNode node(files, kSegmentBytes, random_steps(nth));

@@ -72,7 +72,7 @@ class RemovedFile : public ::testing::Test {
   }
   void TearDown() override { ::close(held_); }
   struct stat info() const {
-    struct stat info {};
+    struct stat info{};
     EXPECT_EQ(::fstat(held_, &info), 0);
     return info;
   }
