@@ -1,6 +1,6 @@
 #include "client/delivered_frame.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>

@@ -1,6 +1,6 @@
 #include "client/publish_window.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>

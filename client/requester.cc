@@ -1,6 +1,6 @@
 #include "segue/requester.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstdint>
 #include <map>

@@ -19,6 +19,10 @@ foreach(proto ${protos})
   list(APPEND proto_sources ${proto_out}/segue/v1/${stem}.pb.cc)
 endforeach()
 add_library(segue_proto STATIC ${proto_sources})
+if(NOT Protobuf_VERSION VERSION_LESS 3.22)
+  # Later versions define further static names, which change from one version to the next.
+  set_target_properties(segue_proto PROPERTIES UNITY_BUILD OFF)
+endif()
 target_include_directories(segue_proto SYSTEM PUBLIC $<BUILD_INTERFACE:${proto_out}>)
 # Only one header per batch of messages passes through this code, and it is slow to compile.
 target_compile_options(segue_proto PRIVATE ${SEGUE_HARDENING} ${SEGUE_COLD_OPTIONS})

@@ -1,6 +1,6 @@
 #include "node/node_process.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>

@@ -1,6 +1,6 @@
 #include "node/startup_policy.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>

@@ -1,6 +1,6 @@
 #include "cli/admin/attention_report.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cli/terminal/table_output.h"
 #include "common/text/enum_text.h"

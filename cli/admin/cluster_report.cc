@@ -1,6 +1,7 @@
 #include "cli/admin/cluster_report.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdlib>

@@ -1,6 +1,6 @@
 #include "cli/admin/definitions_import.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <future>
 #include <set>

@@ -1,6 +1,6 @@
 #include "cli/admin/garbage_report.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdint>

@@ -1,6 +1,6 @@
 #include "cli/admin/layout_change.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

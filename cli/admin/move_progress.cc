@@ -1,6 +1,6 @@
 #include "cli/admin/move_progress.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <map>

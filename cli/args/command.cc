@@ -1,6 +1,6 @@
 #include "cli/args/command.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cerrno>

@@ -1,6 +1,7 @@
 #include "cli/args/completion.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <map>
 

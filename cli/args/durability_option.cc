@@ -1,6 +1,6 @@
 #include "cli/args/durability_option.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/base/utf8.h"
 #include "common/config/config_values.h"

@@ -1,7 +1,7 @@
 // CLI11 compiles slowly, so no other file of the tool includes it.
 #include "cli/args/parser.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>

@@ -1,5 +1,5 @@
 // The commands about clients: connections, consumers and publishers.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>

@@ -1,5 +1,5 @@
 // The commands about MQTT clients and retained messages.
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <string>
@@ -226,7 +226,7 @@ class MqttRetained final : public SessionCommand {
       after = page->through_key;
       for (const client::Message& message : page->messages) {
         v1::MqttProperties exact;
-        exact.ParseFromString(message.header.properties.mqtt_encoding.value_or(""));
+        (void)exact.ParseFromString(message.header.properties.mqtt_encoding.value_or(""));
         const std::string topic = topic_of_message(message.header.routing_key, exact.topic());
         if (!filter_matches(filter_, topic)) continue;
         if (shown == count_ && count_ != 0) {

@@ -1,6 +1,6 @@
 #include "cli/connection/clients_command.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <set>
 

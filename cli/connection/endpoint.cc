@@ -1,6 +1,6 @@
 #include "cli/connection/endpoint.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cerrno>
 #include <cstdio>

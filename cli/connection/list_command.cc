@@ -1,6 +1,7 @@
 #include "cli/connection/list_command.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "cli/connection/listings.h"
 #include "cli/terminal/exit_codes.h"

@@ -1,6 +1,7 @@
 #include "cli/connection/stall_tracker.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "cli/load/load_generator.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/resource.h>
 
 #include <atomic>

@@ -1,6 +1,6 @@
 #include "cli/load/load_report.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cmath>
 #include "cli/terminal/table_output.h"

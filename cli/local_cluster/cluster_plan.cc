@@ -1,7 +1,7 @@
 #include "cli/local_cluster/cluster_plan.h"
 
 #include <arpa/inet.h>
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>

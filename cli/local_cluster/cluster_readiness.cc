@@ -1,6 +1,6 @@
 #include "cli/local_cluster/cluster_readiness.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

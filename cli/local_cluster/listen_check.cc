@@ -1,6 +1,6 @@
 #include "cli/local_cluster/listen_check.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <netdb.h>
 #include <sys/socket.h>
 #include <sys/un.h>

@@ -1,6 +1,6 @@
 #include "cli/local_cluster/local_cluster.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <signal.h>
 #include <unistd.h>
 

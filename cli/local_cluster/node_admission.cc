@@ -1,6 +1,7 @@
 #include "cli/local_cluster/node_admission.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #include "cli/local_cluster/node_program.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <signal.h>
 
 #include <optional>

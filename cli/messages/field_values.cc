@@ -1,6 +1,6 @@
 #include "cli/messages/field_values.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <charconv>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "cli/messages/message_mover.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,7 @@
 #include "cli/messages/publish_feed.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "cli/terminal/table_output.h"
 

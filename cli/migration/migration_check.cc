@@ -1,6 +1,6 @@
 #include "cli/migration/migration_check.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <iterator>

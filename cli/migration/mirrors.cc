@@ -1,6 +1,6 @@
 #include "cli/migration/mirrors.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cli/migration/topology.h"
 #include "common/base/checksum.h"

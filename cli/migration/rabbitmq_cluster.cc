@@ -1,6 +1,6 @@
 #include "cli/migration/rabbitmq_cluster.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <nlohmann/json.hpp>
 

@@ -1,6 +1,6 @@
 #include "cli/migration/topology.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

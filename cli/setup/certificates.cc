@@ -1,6 +1,6 @@
 #include "cli/setup/certificates.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 

@@ -1,6 +1,6 @@
 #include "cli/setup/cluster_layout.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <nlohmann/json.hpp>

@@ -1,6 +1,7 @@
 #include "cli/setup/etcd_member.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

@@ -1,6 +1,7 @@
 #include "cli/setup/machine.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <grp.h>
 #include <netdb.h>
 #include <pwd.h>

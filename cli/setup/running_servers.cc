@@ -1,6 +1,7 @@
 #include "cli/setup/running_servers.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <filesystem>

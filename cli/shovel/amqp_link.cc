@@ -1,9 +1,6 @@
 #include "cli/shovel/amqp_link.h"
 
-#include <amqp.h>
-#include <amqp_ssl_socket.h>
-#include <amqp_tcp_socket.h>
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/ssl.h>
@@ -14,6 +11,7 @@
 #include <span>
 #include <vector>
 
+#include "cli/shovel/librabbitmq.h"
 #include "common/base/check.h"
 #include "common/base/utf8.h"
 #include "common/names/rabbitmq_names.h"

@@ -1,7 +1,7 @@
 #include "cli/shovel/broker_url.h"
 
 #include <curl/curl.h>
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <memory>

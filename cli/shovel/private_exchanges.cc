@@ -1,6 +1,6 @@
 #include "cli/shovel/private_exchanges.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

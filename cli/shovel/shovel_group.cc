@@ -1,6 +1,6 @@
 #include "cli/shovel/shovel_group.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdlib>

@@ -1,6 +1,6 @@
 #include "cli/shovel/source_queue.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

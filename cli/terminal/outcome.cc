@@ -1,6 +1,6 @@
 #include "cli/terminal/outcome.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "cli/terminal/console.h"
 #include "common/base/utf8.h"

@@ -1,6 +1,6 @@
 #include "cli/terminal/table_output.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>

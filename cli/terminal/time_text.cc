@@ -1,6 +1,6 @@
 #include "cli/terminal/time_text.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <charconv>
 #include <cstdint>

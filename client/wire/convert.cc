@@ -1,6 +1,6 @@
 #include "client/wire/convert.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <google/protobuf/io/coded_stream.h>
 
 #include <charconv>

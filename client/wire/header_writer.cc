@@ -1,6 +1,6 @@
 #include "client/wire/header_writer.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <bit>
 

@@ -1,6 +1,6 @@
 #include "common/base/status.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 namespace segue {
 

@@ -28,11 +28,11 @@ void add_contents(const google::protobuf::Descriptor& type, std::string_view byt
     int size = 0;
     if (Wire::GetTagWireType(tag) != Wire::WIRETYPE_LENGTH_DELIMITED ||
         !input.ReadVarintSizeAsInt(&size)) {
-      Wire::SkipField(&input, tag);
+      (void)Wire::SkipField(&input, tag);
       continue;
     }
     const std::string_view content = bytes.substr(input.CurrentPosition(), size);
-    input.Skip(size);
+    (void)input.Skip(size);
     const auto* const field = type.FindFieldByNumber(Wire::GetTagFieldNumber(tag));
     const auto* const nested = field == nullptr ? nullptr : field->message_type();
     cost.bytes += nested != nullptr ? kNestedMessageMemory : kMemoryPerTextByte * content.size();

@@ -52,7 +52,7 @@ std::string canonical_bytes(const google::protobuf::MessageLite& message) {
     google::protobuf::io::StringOutputStream stream(&bytes);
     google::protobuf::io::CodedOutputStream coded(&stream);
     coded.SetSerializationDeterministic(true);
-    message.SerializeToCodedStream(&coded);
+    (void)message.SerializeToCodedStream(&coded);
   }
   return bytes;
 }

@@ -1,6 +1,6 @@
 #include "common/config/config.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <algorithm>
 #include <filesystem>
 

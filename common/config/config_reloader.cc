@@ -1,6 +1,7 @@
 #include "common/config/config_reloader.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <signal.h>
 
 #include <algorithm>

@@ -1,6 +1,7 @@
 #include "common/config/config_security.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <algorithm>
 #include <string>
 #include <string_view>

@@ -4,7 +4,7 @@
 #include <yaml-cpp/exceptions.h>
 #include <yaml-cpp/parser.h>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sstream>
 #include <utility>
 

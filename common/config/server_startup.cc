@@ -1,6 +1,6 @@
 #include "common/config/server_startup.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdint>

@@ -1,6 +1,6 @@
 #include "common/config/yaml_text.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <algorithm>
 #include <cctype>
 #include <nlohmann/json.hpp>

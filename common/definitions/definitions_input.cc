@@ -1,5 +1,5 @@
 // Parses the text of a definitions file. definitions_rabbitmq.cc converts its objects.
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
 #include "common/config/yaml_text.h"

@@ -1,5 +1,6 @@
 // Writes definitions as JSON or YAML, with the rows that the HTTP API exports.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <nlohmann/json.hpp>
 #include <tuple>
 

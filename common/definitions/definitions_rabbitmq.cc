@@ -1,5 +1,5 @@
 // Converts a definitions document, which has RabbitMQ's schema.
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <algorithm>
 #include <array>
 #include <cmath>

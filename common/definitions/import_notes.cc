@@ -1,6 +1,6 @@
 #include "common/definitions/import_notes.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <nlohmann/json.hpp>

@@ -1,6 +1,6 @@
 #include "common/definitions/policy_preview.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>

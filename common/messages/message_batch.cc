@@ -1,6 +1,6 @@
 #include "common/messages/message_batch.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <algorithm>
 
 #include <cstring>

@@ -1,6 +1,7 @@
 #include "common/monitoring/cluster_health.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>

@@ -1,6 +1,6 @@
 #include "common/monitoring/mqtt_clients.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <map>

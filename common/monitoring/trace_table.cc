@@ -1,6 +1,6 @@
 #include "common/monitoring/trace_table.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <string>

@@ -1,6 +1,6 @@
 #include "common/process/cgroup.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <fstream>

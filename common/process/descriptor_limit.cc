@@ -1,6 +1,6 @@
 #include "common/process/descriptor_limit.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <unistd.h>

@@ -1,6 +1,7 @@
 #include "common/routing/exchange_router.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <algorithm>
 #include <array>
 #include <string>

@@ -3,7 +3,7 @@
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <algorithm>
 #include <array>
 #include <limits>
@@ -189,7 +189,7 @@ std::string_view HashExchange::text_of(const RoutedMessage& message) {
   google::protobuf::io::StringOutputStream stream(&scratch_);
   google::protobuf::io::CodedOutputStream coded(&stream);
   coded.SetSerializationDeterministic(true);
-  header->second.SerializeToCodedStream(&coded);
+  (void)header->second.SerializeToCodedStream(&coded);
   coded.Trim();
   return scratch_;
 }

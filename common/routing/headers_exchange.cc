@@ -55,7 +55,7 @@ void set_condition_key(std::string& key, std::string_view name, const v1::FieldV
     google::protobuf::io::StringOutputStream stream(&key);
     google::protobuf::io::CodedOutputStream coded(&stream);
     coded.SetSerializationDeterministic(true);
-    value.SerializeToCodedStream(&coded);
+    (void)value.SerializeToCodedStream(&coded);
   }
 }
 

@@ -1,6 +1,7 @@
 #include "common/rules/catalog_checks.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <bit>

@@ -1,6 +1,6 @@
 #include "common/rules/catalog_rules.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <google/protobuf/io/coded_stream.h>
 
 #include <string_view>

@@ -1,6 +1,7 @@
 #include "common/rules/queue_policies.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <algorithm>
 #include <array>
 #include <limits>

@@ -1,6 +1,6 @@
 #include "common/rules/quota_rules.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <string>

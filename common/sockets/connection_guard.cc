@@ -1,6 +1,6 @@
 #include "common/sockets/connection_guard.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <functional>

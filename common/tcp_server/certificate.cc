@@ -1,6 +1,6 @@
 #include "common/tcp_server/certificate.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <boost/asio/ssl/context.hpp>
 #include <sstream>

@@ -1,6 +1,7 @@
 #include "common/tcp_server/websocket_upgrade.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <fnmatch.h>
 #include <openssl/sha.h>
 

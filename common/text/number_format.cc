@@ -1,6 +1,6 @@
 #include "common/text/number_format.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <array>
 

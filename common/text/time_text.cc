@@ -1,6 +1,6 @@
 #include "common/text/time_text.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <ctime>
 

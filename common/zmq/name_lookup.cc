@@ -1,7 +1,7 @@
 #include "common/zmq/name_lookup.h"
 
 #include <arpa/inet.h>
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <netdb.h>
 #include <sys/socket.h>
 

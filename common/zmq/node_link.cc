@@ -1,8 +1,9 @@
 #include "common/zmq/node_link.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <algorithm>
 
+#include "common/proto_helpers/arena_message.h"
 #include "common/zmq/cluster_protocol.h"
 
 namespace segue {
@@ -88,7 +89,7 @@ void NodeLink::connect(TimePoint now) {
 v1::NodeFrame* NodeLink::parse(const WireMessage& message) {
   if (message.frame != nullptr) return static_cast<v1::NodeFrame*>(message.frame.get());
   arena_.Reset();
-  auto* frame = google::protobuf::Arena::CreateMessage<v1::NodeFrame>(&arena_);
+  auto* frame = create_in_arena<v1::NodeFrame>(arena_);
   const bool parsed =
       !message.malformed &&
       frame->ParseFromArray(message.header.data(), static_cast<int>(message.header.size()));

@@ -1,6 +1,6 @@
 #include "common/zmq/node_probe.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

@@ -1,6 +1,6 @@
 #include "common/zmq/outgoing_connection.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <algorithm>
 #include <utility>
 

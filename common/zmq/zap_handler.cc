@@ -1,6 +1,6 @@
 #include "common/zmq/zap_handler.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <zmq.h>
 
 #include <algorithm>

@@ -1,6 +1,6 @@
 #include "node/catalog/catalog_fetcher.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <vector>

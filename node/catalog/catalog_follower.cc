@@ -1,6 +1,6 @@
 #include "node/catalog/catalog_follower.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

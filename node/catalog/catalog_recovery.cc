@@ -1,6 +1,6 @@
 #include "node/catalog/catalog_recovery.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdint>

@@ -1,6 +1,6 @@
 #include "node/catalog/catalog_start.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/catalog/replica_sets.h"
 #include "node/catalog/catalog_leader.h"

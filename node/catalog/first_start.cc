@@ -1,6 +1,6 @@
 #include "node/catalog/first_start.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/catalog/membership.h"
 

@@ -1,6 +1,6 @@
 #include "node/catalog/stale_leader_detector.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 namespace segue::node {
 

@@ -1,6 +1,6 @@
 #include "node/queues/lane_messages.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "node/shards/admission_control.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>

@@ -1,6 +1,6 @@
 #include "node/shards/damage_detector.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

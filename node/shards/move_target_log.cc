@@ -1,6 +1,6 @@
 #include "node/shards/move_target_log.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <string>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "node/shards/overflow.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #include "node/shards/shard_state_machine.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

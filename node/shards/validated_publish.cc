@@ -1,7 +1,7 @@
 #include "node/shards/validated_publish.h"
 #include "common/text/number_format.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <iterator>

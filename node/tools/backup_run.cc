@@ -1,6 +1,6 @@
 #include "node/tools/backup_run.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <fstream>

@@ -1,6 +1,7 @@
 #include "node/tools/cluster_backup.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <functional>
 #include <set>

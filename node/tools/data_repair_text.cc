@@ -1,6 +1,6 @@
 #include "node/tools/data_repair_text.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <iterator>

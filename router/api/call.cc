@@ -1,6 +1,6 @@
 #include "router/api/call.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <charconv>

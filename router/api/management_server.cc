@@ -1,6 +1,6 @@
 #include "router/api/management_server.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>

@@ -1,6 +1,6 @@
 #include "router/api/request_budget.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "router/base/errors.h"
 

@@ -1,6 +1,6 @@
 #include "router/base/url.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cctype>

@@ -1,6 +1,6 @@
 #include "router/catalog/access.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <iterator>
 #include <optional>

@@ -1,6 +1,6 @@
 #include "router/catalog/queue_lookup.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/rules/catalog_checks.h"
 #include "router/base/errors.h"

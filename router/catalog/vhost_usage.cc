@@ -1,6 +1,6 @@
 #include "router/catalog/vhost_usage.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "router/core/session_core.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "router/delivery/consumer_table.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

@@ -1,6 +1,6 @@
 #include "router/delivery/get_path.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

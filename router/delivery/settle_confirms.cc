@@ -1,6 +1,6 @@
 #include "router/delivery/settle_confirms.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "router/base/errors.h"
 

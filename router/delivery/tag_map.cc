@@ -1,6 +1,6 @@
 #include "router/delivery/tag_map.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "router/login/authenticator.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>

@@ -1,6 +1,6 @@
 #include "router/login/login_cache.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sodium.h>
 
 #include <cstddef>

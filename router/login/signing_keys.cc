@@ -1,6 +1,6 @@
 #include "router/login/signing_keys.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <openssl/core_names.h>
 #include <openssl/evp.h>
 #include <openssl/param_build.h>

@@ -1,6 +1,6 @@
 #include "router/login/token.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <openssl/err.h>
 #include <strings.h>
 

@@ -1,6 +1,6 @@
 #include "router/memory/memory_governor.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <bit>

@@ -1,6 +1,7 @@
 #include "router/monitoring/cluster_events.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

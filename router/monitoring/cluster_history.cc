@@ -1,6 +1,6 @@
 #include "router/monitoring/cluster_history.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>

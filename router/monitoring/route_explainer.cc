@@ -1,6 +1,6 @@
 #include "router/monitoring/route_explainer.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <map>
 #include <set>

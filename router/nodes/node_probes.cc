@@ -1,6 +1,6 @@
 #include "router/nodes/node_probes.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

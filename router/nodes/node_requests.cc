@@ -1,6 +1,6 @@
 #include "router/nodes/node_requests.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <memory>
 #include <utility>

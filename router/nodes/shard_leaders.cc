@@ -1,6 +1,6 @@
 #include "router/nodes/shard_leaders.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #include "router/nodes/shard_routes.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

@@ -1,6 +1,6 @@
 #include "router/publish/extra_keys.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <string>
 

@@ -1,6 +1,6 @@
 #include "router/publish/inflight_publishes.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "router/publish/partition_router.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <numeric>

@@ -1,6 +1,6 @@
 #include "router/publish/property_checks.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <string>
 

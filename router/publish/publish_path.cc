@@ -1,6 +1,6 @@
 #include "router/publish/publish_path.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <google/protobuf/io/coded_stream.h>
 
 #include <algorithm>

@@ -1,6 +1,6 @@
 #include "router/rabbitmq/addresses.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/json/objects/object_json.h"
 #include "router/base/errors.h"

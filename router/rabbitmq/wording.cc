@@ -1,6 +1,6 @@
 #include "router/rabbitmq/wording.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <charconv>

@@ -1,6 +1,7 @@
 #include "router/requests/audit.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <optional>

@@ -1,6 +1,6 @@
 #include "router/requests/cluster_requests.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstddef>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "router/requests/local_clients.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <vector>
@@ -151,7 +151,7 @@ v1::ListSessionsOk LocalClients::list_sessions(const v1::RouterQuery& query) con
     } else if (request.with_channels()) {
       session->output().describe_channels(description);
     } else {
-      description.mutable_client_properties()->ParseFromString(
+      (void)description.mutable_client_properties()->ParseFromString(
           session->identity().client_properties);
     }
     // A property or a subscription costs about as much time and memory as a channel.
@@ -190,7 +190,7 @@ v1::ConsumerDescription LocalClients::describe(const Consumer& consumer) const {
   description.set_tag(consumer.tag);
   description.set_destination(consumer.destination);
   description.set_channel(consumer.channel);
-  description.mutable_arguments()->ParseFromString(consumer.arguments);
+  (void)description.mutable_arguments()->ParseFromString(consumer.arguments);
   *description.mutable_session() = describe(*sessions_.find(consumer.session));
   description.set_queue(catalog_.queue_name(consumer.queue()));
   description.set_prefetch_count(consumer.prefetch_count);

@@ -1,6 +1,6 @@
 #include "router/requests/reply_queues.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 namespace segue::router {
 

@@ -1,6 +1,6 @@
 #include "router/requests/request_path.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/names/reply_queue.h"
 #include "router/catalog/access.h"

@@ -1,6 +1,6 @@
 #include "router/requests/session_requests.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <map>

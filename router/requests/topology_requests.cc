@@ -1,6 +1,6 @@
 #include "router/requests/topology_requests.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/base/check.h"
 #include "common/rules/queue_arguments.h"

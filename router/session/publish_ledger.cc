@@ -1,6 +1,6 @@
 #include "router/session/publish_ledger.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>

@@ -1,6 +1,6 @@
 #include "router/wire/session_connection.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "storage/backup/backup_copy.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <optional>

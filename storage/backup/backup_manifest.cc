@@ -1,6 +1,6 @@
 #include "storage/backup/backup_manifest.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <optional>

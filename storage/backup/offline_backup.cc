@@ -1,6 +1,6 @@
 #include "storage/backup/offline_backup.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "storage/backup/online_backup.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <string_view>

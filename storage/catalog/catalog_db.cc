@@ -1,6 +1,6 @@
 #include "storage/catalog/catalog_db.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

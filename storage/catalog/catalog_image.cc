@@ -1,6 +1,6 @@
 #include "storage/catalog/catalog_image.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <map>
 #include <string_view>

@@ -1,6 +1,6 @@
 #include "storage/catalog/catalog_sqlite.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sqlite3.h>
 
 #include <cstring>

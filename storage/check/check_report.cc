@@ -1,6 +1,6 @@
 #include "storage/check/check_report.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <string_view>
 

@@ -1,6 +1,6 @@
 #include "storage/check/manifest_check.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "storage/backup/backup_manifest.h"
 

@@ -1,6 +1,6 @@
 #include "storage/check/misplaced_files.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <map>

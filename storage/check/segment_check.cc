@@ -2,7 +2,7 @@
 #include "common/text/number_format.h"
 #include "storage/io/uncached_file.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstring>

@@ -1,6 +1,6 @@
 #include "storage/check/wal_check.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <memory>
 

@@ -1,6 +1,6 @@
 #include "storage/checkpoint/checkpoint_file.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstring>
 #include <span>

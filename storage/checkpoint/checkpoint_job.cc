@@ -1,6 +1,6 @@
 #include "storage/checkpoint/checkpoint_job.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "storage/checkpoint/copy_file.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstddef>
 #include <string_view>

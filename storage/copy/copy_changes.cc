@@ -1,6 +1,6 @@
 #include "storage/copy/copy_changes.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <string>

@@ -1,6 +1,6 @@
 #include "storage/copy/file_held_log.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "storage/copy/snapshot_format.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"

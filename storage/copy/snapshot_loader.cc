@@ -1,6 +1,6 @@
 #include "storage/copy/snapshot_loader.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <set>
 #include <utility>

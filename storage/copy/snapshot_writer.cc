@@ -1,6 +1,6 @@
 #include "storage/copy/snapshot_writer.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstddef>
 #include <span>

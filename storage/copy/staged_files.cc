@@ -1,6 +1,6 @@
 #include "storage/copy/staged_files.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstddef>

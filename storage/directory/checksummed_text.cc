@@ -1,6 +1,6 @@
 #include "storage/directory/checksummed_text.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/base/checksum.h"
 

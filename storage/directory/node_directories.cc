@@ -1,6 +1,6 @@
 #include "storage/directory/node_directories.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <array>
 #include <utility>

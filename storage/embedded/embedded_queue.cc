@@ -1,6 +1,6 @@
 #include "storage/embedded/embedded_queue.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

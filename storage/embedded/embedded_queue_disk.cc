@@ -1,6 +1,6 @@
 // Implements the recovery, WAL, segment and checkpoint handling of EmbeddedQueue.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>

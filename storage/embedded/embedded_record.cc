@@ -1,6 +1,6 @@
 #include "storage/embedded/embedded_record.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/base/bytes.h"
 

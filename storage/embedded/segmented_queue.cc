@@ -1,6 +1,6 @@
 #include "segue/segmented_queue.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

@@ -1,6 +1,6 @@
 // Startup recovery of FileDiskDataCenter. Everything is verified before any file is modified.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <optional>

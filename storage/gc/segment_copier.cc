@@ -1,6 +1,6 @@
 #include "storage/gc/segment_copier.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <bit>

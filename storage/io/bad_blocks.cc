@@ -1,6 +1,6 @@
 #include "storage/io/bad_blocks.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstring>

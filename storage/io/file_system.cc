@@ -1,6 +1,6 @@
 #include "storage/io/file_system.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 namespace segue::storage {
 

@@ -1,6 +1,6 @@
 #include "storage/io/overlay_file_system.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstring>

@@ -1,6 +1,6 @@
 #include "storage/recovery/recovery_copies.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <memory>

@@ -1,6 +1,6 @@
 #include "storage/recovery/segment_identity.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <string>
 #include <utility>

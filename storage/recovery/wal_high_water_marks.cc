@@ -1,6 +1,6 @@
 #include "storage/recovery/wal_high_water_marks.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <optional>

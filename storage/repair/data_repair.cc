@@ -1,6 +1,6 @@
 #include "storage/repair/data_repair.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "storage/backup/backup_manifest.h"
 #include "storage/check/misplaced_files.h"

@@ -1,6 +1,6 @@
 #include "storage/repair/shard_repair.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>

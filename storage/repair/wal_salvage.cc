@@ -1,6 +1,6 @@
 #include "storage/repair/wal_salvage.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <atomic>

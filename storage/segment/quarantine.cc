@@ -1,6 +1,6 @@
 #include "storage/segment/quarantine.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <span>
 #include <string_view>

@@ -1,6 +1,6 @@
 #include "storage/segment/queue_stat.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <span>
 #include <string_view>

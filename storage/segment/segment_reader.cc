@@ -1,6 +1,6 @@
 #include "storage/segment/segment_reader.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstring>

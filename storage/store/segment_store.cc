@@ -1,6 +1,6 @@
 #include "storage/store/segment_store.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>

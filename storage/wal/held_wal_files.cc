@@ -1,6 +1,6 @@
 #include "storage/wal/held_wal_files.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <optional>

@@ -1,6 +1,6 @@
 #include "storage/wal/wal_prefetch.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdint>

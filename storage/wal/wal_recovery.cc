@@ -1,6 +1,6 @@
 #include "storage/wal/wal_recovery.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <memory>

@@ -1,6 +1,6 @@
 #include "storage/wal/wal_writer.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <pthread.h>
 #include <unistd.h>
 

@@ -1,6 +1,6 @@
 // Runs benchmarks against real router and node processes and prints a Markdown report.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>

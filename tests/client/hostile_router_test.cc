@@ -1,7 +1,7 @@
 // A router sends malformed frames. The client may disconnect, but must not crash, hang or accept
 // impossible values.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstdlib>
 #include <random>

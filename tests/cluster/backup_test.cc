@@ -1,6 +1,6 @@
 // `segue backup` and `segue restore` with real nodes.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <array>

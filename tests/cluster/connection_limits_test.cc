@@ -1,6 +1,6 @@
 // Attacks the TCP ports of a real router and node below the level of Segue's protocol.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // Keys keep outsiders away from real routers and nodes, and can be rotated while clients run.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // Tests the `segue` command line against real processes.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <filesystem>

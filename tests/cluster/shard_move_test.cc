@@ -1,6 +1,6 @@
 // Shard moves between real processes, with crashes, stalls and restored backups.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <signal.h>
 

@@ -2,7 +2,7 @@
 
 // Requests that the client's Admin does not wrap, for tests that run a cluster.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <string>
 #include <vector>

@@ -2,7 +2,7 @@
 
 // The implementation of FaultyFileSystem. Include faulty_file_system.h instead of this file.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "tests/fakes/faulty_file_system.h"
 

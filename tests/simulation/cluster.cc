@@ -1,6 +1,6 @@
 #include "tests/simulation/cluster.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #include "tests/simulation/consumer.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

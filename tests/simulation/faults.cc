@@ -1,6 +1,6 @@
 #include "tests/simulation/faults.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <string_view>

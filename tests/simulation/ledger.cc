@@ -1,6 +1,6 @@
 #include "tests/simulation/ledger.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <map>
 #include <utility>

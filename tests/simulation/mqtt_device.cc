@@ -1,7 +1,7 @@
 #include "tests/simulation/mqtt_device.h"
 #include "tests/fakes/output_bytes.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

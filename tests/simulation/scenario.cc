@@ -1,6 +1,6 @@
 #include "tests/simulation/scenario.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include "common/catalog/replica_sets.h"

@@ -1,6 +1,6 @@
 // Slow disks, slow links and a slow etcd. All times are simulated, so they repeat exactly.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 #include "tests/simulation/worker_pool.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include <algorithm>

@@ -1,6 +1,6 @@
 #include "common/json/objects/object_json.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cctype>

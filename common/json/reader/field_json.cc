@@ -1,6 +1,6 @@
 #include "common/json/reader/field_json.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <nlohmann/json.hpp>

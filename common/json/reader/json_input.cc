@@ -1,6 +1,6 @@
 #include "common/json/reader/json_input.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <iterator>

@@ -1,6 +1,6 @@
 #include "common/json/writer/json_output.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <charconv>
 #include <cmath>

@@ -1,10 +1,11 @@
 #include "node/base/peer/link_server.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
 
+#include "common/proto_helpers/arena_message.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
 #include "common/zmq/cluster_protocol.h"
@@ -106,7 +107,7 @@ bool LinkServer::poll(TimePoint now, std::size_t max_frames) {
 v1::PeerFrame* LinkServer::parse(const WireMessage& message) {
   if (message.frame != nullptr) return static_cast<v1::PeerFrame*>(message.frame.get());
   arena_.Reset();
-  auto* frame = google::protobuf::Arena::CreateMessage<v1::PeerFrame>(&arena_);
+  auto* frame = create_in_arena<v1::PeerFrame>(arena_);
   const bool parsed =
       !message.malformed &&
       frame->ParseFromArray(message.header.data(), static_cast<int>(message.header.size()));

@@ -1,6 +1,7 @@
 #include "node/cluster/etcd/etcd_client.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <charconv>

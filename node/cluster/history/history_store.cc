@@ -198,12 +198,12 @@ std::string HistoryStore::serialize() const {
   for (const SeriesMap* map : {&members_, &queues_}) {
     for (const auto& [key, series] : *map) {
       *part.add_series() = series;
-      part.AppendToString(&file);
+      (void)part.AppendToString(&file);
       part.Clear();
     }
   }
   for (const auto& events : events_) part.mutable_events()->Add(events.begin(), events.end());
-  part.AppendToString(&file);
+  (void)part.AppendToString(&file);
   std::string checksum;
   append_le(checksum, xxh3_64(std::string_view(file).substr(start)));
   return std::move(file.replace(kHistoryMagic.size(), checksum.size(), checksum));

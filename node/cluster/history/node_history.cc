@@ -1,6 +1,6 @@
 #include "node/cluster/history/node_history.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <memory>
 

@@ -1,6 +1,6 @@
 #include "node/cluster/replication/catalog_mirror.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <optional>

@@ -1,6 +1,7 @@
 #include "node/cluster/replication/election.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <set>

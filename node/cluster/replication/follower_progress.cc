@@ -236,7 +236,7 @@ void FollowerProgress::send_handover(std::uint64_t token, const v1::ShardHandove
   v1::Append& append = add_append(*link, 0);
   append.set_handover_token(token);
   if (handover != nullptr && handover->ByteSizeLong() <= kMaxHandoverBytes) {
-    handover->SerializeToString(append.mutable_handover());
+    (void)handover->SerializeToString(append.mutable_handover());
   }
 }
 

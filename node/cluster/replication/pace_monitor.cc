@@ -1,6 +1,7 @@
 #include "node/cluster/replication/pace_monitor.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

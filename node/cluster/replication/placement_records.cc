@@ -1,6 +1,6 @@
 #include "node/cluster/replication/placement_records.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,7 @@
 #include "node/cluster/replication/replica_leader.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <set>

@@ -78,7 +78,7 @@ void ReplicaLink::add_bytes(const SharedBytes& bytes) {
 void ReplicaLink::flush() {
   if (!std::exchange(has_requests_, false)) return;
   v1::PeerFrame frame;
-  requests_.SerializeToString(frame.mutable_replication());
+  (void)requests_.SerializeToString(frame.mutable_replication());
   link_.send(frame, bytes_, clock_.now());
   requests_.Clear();
   bytes_.clear();

@@ -1,12 +1,13 @@
 #include "node/cluster/replication/replicator.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <google/protobuf/arena.h>
 
 #include <algorithm>
 #include <utility>
 
 #include "common/catalog/replica_sets.h"
+#include "common/proto_helpers/arena_message.h"
 #include "common/text/number_format.h"
 #include "node/cluster/replication/catalog_mirror.h"
 
@@ -283,7 +284,7 @@ void Replicator::send_replies() {
     *caller.replies.mutable_health() = context_.health;
     caller.replies.set_saved_catalog_index(context_.catalog.saved_index().value);
     v1::NodeFrame frame;
-    caller.replies.SerializeToString(frame.mutable_replication());
+    (void)caller.replies.SerializeToString(frame.mutable_replication());
     context_.server.send_now(peer, frame);
     caller.replies.Clear();
     caller.replies.set_received_bytes(caller.reported_bytes = received);
@@ -382,7 +383,7 @@ Status Replicator::on_requests(PeerId peer, const std::string& serialized,
                                const SharedBytes& bytes) {
   const auto found = callers_.find(peer);
   google::protobuf::Arena arena;
-  auto& requests = *google::protobuf::Arena::CreateMessage<v1::ReplicationRequests>(&arena);
+  auto& requests = *create_in_arena<v1::ReplicationRequests>(arena);
   if (!is_active()) return Status(Code::kFrameError, "this node is not configured for replication");
   if (found == callers_.end() || !requests.ParseFromString(serialized)) {
     return Status(Code::kFrameError, "invalid replication requests");

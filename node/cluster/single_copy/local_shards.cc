@@ -1,6 +1,6 @@
 #include "node/cluster/single_copy/local_shards.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <optional>
 #include <string_view>

@@ -1,6 +1,6 @@
 #include "node/cluster/transfer/incoming_transfers.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

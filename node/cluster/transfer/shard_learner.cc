@@ -1,6 +1,6 @@
 #include "node/cluster/transfer/shard_learner.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>

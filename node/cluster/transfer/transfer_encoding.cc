@@ -1,6 +1,6 @@
 #include "node/cluster/transfer/transfer_encoding.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 namespace segue::node {
 

@@ -1,6 +1,6 @@
 #include "node/queues/dedupe/dedupe_window.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>

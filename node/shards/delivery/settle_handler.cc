@@ -1,6 +1,6 @@
 #include "node/shards/delivery/settle_handler.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

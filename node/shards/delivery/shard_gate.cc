@@ -1,6 +1,6 @@
 #include "node/shards/delivery/shard_gate.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <set>

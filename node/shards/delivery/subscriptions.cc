@@ -1,6 +1,6 @@
 #include "node/shards/delivery/subscriptions.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <memory>
 #include <vector>
 

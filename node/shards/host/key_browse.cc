@@ -1,6 +1,6 @@
 #include "node/shards/host/key_browse.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

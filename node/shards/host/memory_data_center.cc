@@ -1,6 +1,6 @@
 #include "node/shards/host/memory_data_center.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <map>

@@ -1,6 +1,6 @@
 #include "node/shards/host/queue_browse.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <string>

@@ -1,6 +1,6 @@
 #include "node/shards/host/queue_requests.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>

@@ -1,6 +1,6 @@
 #include "node/shards/host/shard_roles.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <memory>

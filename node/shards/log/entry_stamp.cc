@@ -17,7 +17,7 @@ std::string EntryStamp::encode() const {
   stamp.set_committed(committed);
   stamp.set_catalog_index(catalog_index);
   std::string bytes{kStampTag, static_cast<char>(stamp.ByteSizeLong())};
-  stamp.AppendToString(&bytes);
+  (void)stamp.AppendToString(&bytes);
   return bytes;
 }
 

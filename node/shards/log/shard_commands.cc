@@ -1,6 +1,6 @@
 #include "node/shards/log/shard_commands.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <google/protobuf/arena.h>
 
 #include <algorithm>
@@ -11,6 +11,7 @@
 
 #include "common/messages/expiry.h"
 #include "common/messages/wire_write.h"
+#include "common/proto_helpers/arena_message.h"
 #include "segue/v1/shard_log.pb.h"
 
 namespace segue::node {
@@ -268,7 +269,7 @@ Result<ShardCommand> decode_command(const SharedBytes& command, SharedBytes bodi
   // A replica that catches up spends most of its time on allocations, and most commands fit here.
   alignas(std::max_align_t) std::array<char, 2048> block;
   google::protobuf::Arena arena(block.data(), block.size());
-  auto& from = *google::protobuf::Arena::CreateMessage<v1::ShardCommand>(&arena);
+  auto& from = *create_in_arena<v1::ShardCommand>(arena);
   if (command.size() > std::numeric_limits<std::int32_t>::max() ||
       !from.ParseFromArray(command.data(), static_cast<int>(command.size()))) {
     return bad_command("not a ShardCommand");

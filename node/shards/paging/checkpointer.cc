@@ -1,6 +1,6 @@
 #include "node/shards/paging/checkpointer.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -140,7 +140,7 @@ Step Checkpointer::save_backoffs() {
     }
     if (lane == nullptr || range.first == 0) unsaved.pop_back();
   }
-  part.AppendToString(&current_->backoffs);
+  (void)part.AppendToString(&current_->backoffs);
   return unsaved.empty() ? Step::kDone : Step::kRetryLater;
 }
 

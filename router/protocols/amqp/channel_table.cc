@@ -1,6 +1,6 @@
 #include "router/protocols/amqp/channel_table.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

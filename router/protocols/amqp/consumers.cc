@@ -1,6 +1,6 @@
 #include "router/protocols/amqp/consumers.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <utility>
 

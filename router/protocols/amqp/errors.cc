@@ -1,6 +1,6 @@
 #include "router/protocols/amqp/errors.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/base/utf8.h"
 #include "router/rabbitmq/strings.h"

@@ -1,6 +1,6 @@
 #include "router/protocols/amqp/handshake.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "router/protocols/amqp/errors.h"
 #include "router/rabbitmq/fields.h"

@@ -1,6 +1,6 @@
 #include "router/protocols/amqp/message_headers.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/base/utf8.h"
 #include "common/names/rabbitmq_names.h"
@@ -68,7 +68,7 @@ Result<std::string_view> PublishConverter::convert(const Sender& sender, const M
   if (const auto error = core_.check_publish(sender.session, header_)) {
     return rabbitmq::translate_error(*error, sender.session.identity().vhost);
   }
-  header_.SerializeToString(&serialized_);
+  (void)header_.SerializeToString(&serialized_);
   properties_ = properties;
   reusable_ = !wants_reply && header_.direct_queue().empty();
   return std::string_view(serialized_);

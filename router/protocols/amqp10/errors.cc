@@ -1,6 +1,6 @@
 #include "router/protocols/amqp10/errors.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/base/utf8.h"
 

@@ -1,6 +1,6 @@
 #include "router/protocols/amqp10/management_call.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

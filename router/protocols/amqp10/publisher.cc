@@ -1,6 +1,6 @@
 #include "router/protocols/amqp10/publisher.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

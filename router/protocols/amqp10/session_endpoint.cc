@@ -1,6 +1,6 @@
 #include "router/protocols/amqp10/session_endpoint.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <set>

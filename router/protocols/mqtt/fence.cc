@@ -1,6 +1,6 @@
 #include "router/protocols/mqtt/fence.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "common/crypto/digest.h"
 

@@ -25,7 +25,7 @@ MessageSender::~MessageSender() {
 NumberRange MessageSender::send(const v1::MessageHeader& header, std::string_view topic,
                                 BodyView body, bool needs_sync) {
   std::string& serialized = services_.serialized_header;
-  header.SerializeToString(&serialized);
+  (void)header.SerializeToString(&serialized);
   const std::uint64_t first = next_seq_++;
   if (!header.properties().mqtt().retain()) {
     batches_.add(kMessages, first, serialized, body, needs_sync);

@@ -1,6 +1,6 @@
 #include "router/protocols/mqtt/subscriber.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #include "router/protocols/stomp/errors.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cctype>
 #include <string_view>

@@ -2,7 +2,7 @@
 
 // STOMP's wire format: https://stomp.github.io/stomp-specification-1.2.html#STOMP_Frames
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <cstdint>
 #include <initializer_list>

@@ -1,6 +1,6 @@
 #include "router/protocols/zmq/client_server.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "tests/bench/matrix/bench_client.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <signal.h>
 
 #include <chrono>

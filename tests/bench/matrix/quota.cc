@@ -1,6 +1,6 @@
 #include "tests/bench/matrix/quota.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 

@@ -1,6 +1,6 @@
 #include "tests/bench/matrix/test_bed.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include <filesystem>
 #include <fstream>

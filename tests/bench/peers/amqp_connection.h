@@ -1,12 +1,9 @@
 #pragma once
 
-#include <amqp.h>
-#include <amqp_ssl_socket.h>
-#include <amqp_tcp_socket.h>
-
 #include <string>
 #include <string_view>
 
+#include "cli/shovel/librabbitmq.h"
 #include "support.h"
 #include "workload.h"
 

@@ -1,5 +1,4 @@
 // RabbitMQ, through librabbitmq: durable queues, persistent messages, confirms and manual acks.
-#include <amqp.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>

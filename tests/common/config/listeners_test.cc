@@ -1,6 +1,6 @@
 #include "common/config/listeners.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <set>

@@ -1,6 +1,6 @@
 #include "common/rules/placement_rules.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 #include "node/queues/last_value_index.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <random>

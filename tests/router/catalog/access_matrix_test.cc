@@ -1,6 +1,6 @@
 // Sends every request type to a router in every role, and checks what each role can list.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/text_format.h>

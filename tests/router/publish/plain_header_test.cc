@@ -1,11 +1,11 @@
 #include "router/publish/plain_header.h"
 
-#include <google/protobuf/stubs/logging.h>
 #include <gtest/gtest.h>
 
 #include <functional>
 #include <string>
 
+#include "common/proto_helpers/protobuf_setup.h"
 #include "router/publish/property_checks.h"
 #include "segue/v1/types.pb.h"
 
@@ -62,7 +62,7 @@ TEST(PlainHeader, ExcludesEveryPropertyThatTheRouterChecks) {
 
 // A header that skips the parser must not break the consumers that do parse it.
 TEST(PlainHeader, AgreesWithProtobufOnEveryChangedOrInsertedByte) {
-  const google::protobuf::LogSilencer silencer;
+  silence_protobuf();
   const std::string original = everyday_header().SerializeAsString();
   for (std::size_t at = 0; at < original.size(); ++at) {
     for (int change = 0; change < 512; ++change) {

@@ -1,6 +1,6 @@
 #include "storage/api/held_log.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include "storage/check/data_check.h"

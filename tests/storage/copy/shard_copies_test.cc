@@ -1,6 +1,6 @@
 #include "storage/api/shard_copies.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -1,6 +1,6 @@
 // Runs garbage collection under a random workload with power losses and full disks, and compares
 // the recovered messages with a model.
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 // Startup must report any data lost because files were removed, truncated or replaced by older
 // versions while the node was stopped.
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

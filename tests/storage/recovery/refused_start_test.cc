@@ -2,7 +2,7 @@
 
 #include "tests/storage/recovery/refused_start.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 #include "node/cluster/etcd/etcd_client.h"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -26,7 +26,7 @@ class DeduplicationTest : public MemoryDataCenterTest {
                                     const std::vector<std::uint64_t>& queues) {
     v1::ShardPublish message = publish_of(bodies, queues);
     v1::MessageBatch batch;
-    batch.ParseFromString(message.batch());
+    EXPECT_TRUE(batch.ParseFromString(message.batch()));
     batch.clear_headers();
     for (std::size_t i = 0; i < bodies.size(); ++i) {
       v1::Properties& properties = *batch.add_headers()->mutable_properties();

@@ -30,7 +30,7 @@ class MessageGroupsTest : public MemoryDataCenterTest {
   std::uint64_t publish(const std::vector<std::string>& bodies, std::uint64_t queue) {
     v1::ShardPublish message = publish_of(bodies, {queue});
     v1::MessageBatch batch;
-    batch.ParseFromString(message.batch());
+    EXPECT_TRUE(batch.ParseFromString(message.batch()));
     batch.clear_headers();
     for (std::size_t i = 0; i < bodies.size(); ++i) {
       v1::MessageHeader& header = *batch.add_headers();

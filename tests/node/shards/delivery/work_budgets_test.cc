@@ -19,7 +19,7 @@ class LargeHeaders : public MemoryDataCenterTest {
     const std::vector<std::string> bodies(count, key);
     v1::ShardPublish message = publish_of(bodies, {1});
     v1::MessageBatch batch;
-    batch.ParseFromString(message.batch());
+    EXPECT_TRUE(batch.ParseFromString(message.batch()));
     v1::Properties& properties = *batch.mutable_headers(0)->mutable_properties();
     properties.set_group_id(key);
     properties.set_delay_ms(delay_ms);

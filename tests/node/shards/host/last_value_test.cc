@@ -1,4 +1,4 @@
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <map>
@@ -70,7 +70,7 @@ v1::QueueRequest pattern_request(const std::string& pattern) {
 Values values_in(const RecordingOutput::Replied& page) {
   EXPECT_FALSE(page.reply.has_error()) << page.reply.error().text();
   v1::MessageBatch batch;
-  batch.ParseFromString(page.reply.delivery().batch());
+  EXPECT_TRUE(batch.ParseFromString(page.reply.delivery().batch()));
   Values values;
   std::size_t at = 0;
   for (const std::uint32_t size : batch.sizes()) {

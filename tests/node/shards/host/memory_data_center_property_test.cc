@@ -130,7 +130,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
 
   static void set_priorities(const Batch& batch, v1::ShardPublish& message) {
     v1::MessageBatch messages;
-    messages.ParseFromString(message.batch());
+    EXPECT_TRUE(messages.ParseFromString(message.batch()));
     messages.clear_headers();
     for (std::uint32_t priority = 0; priority < kPriorities; ++priority) {
       messages.add_headers()->mutable_properties()->set_priority(priority);

@@ -35,7 +35,7 @@ class MovableNode final : public MemoryDataCenterTest, public PolicySource {
                      const v1::Properties& properties = {}) {
     v1::ShardPublish message = publish_of(numbered(1, seq), queues);
     v1::MessageBatch batch;
-    batch.ParseFromString(message.batch());
+    EXPECT_TRUE(batch.ParseFromString(message.batch()));
     *batch.mutable_headers(0)->mutable_properties() = properties;
     message.set_batch(batch.SerializeAsString());
     message.set_batch_id(++last_batch);

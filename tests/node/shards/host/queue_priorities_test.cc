@@ -18,7 +18,7 @@ class QueuePriorities : public MemoryDataCenterTest {
   std::uint64_t publish(const Bodies& bodies, std::uint64_t queue) {
     v1::ShardPublish message = publish_of(bodies, {queue});
     v1::MessageBatch batch;
-    batch.ParseFromString(message.batch());
+    EXPECT_TRUE(batch.ParseFromString(message.batch()));
     batch.clear_headers();
     for (std::size_t i = 0; i < bodies.size(); ++i) {
       batch.add_headers()->mutable_properties()->set_priority(
