@@ -6,6 +6,13 @@ option(SEGUE_TESTS "Build the tests" ON)
 option(SEGUE_BENCH "Define the benchmark targets" ON)
 option(SEGUE_FUZZ "Build the fuzz targets (needs Clang)" OFF)
 option(SEGUE_PRECOMPILE "Precompile the common headers, which helps small batches but disables ccache" OFF)
+# Another compiler has other warnings, which must not stop a user's build. The option is on for the compiler of .ci/run,
+# so that .ci/run can reuse the build of `./dev test`.
+set(werror_default OFF)
+if(CMAKE_CXX_COMPILER_VERSION MATCHES "^12\\.2\\." AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  set(werror_default ON)
+endif()
+option(SEGUE_WERROR "Treat GCC's warnings as errors" ${werror_default})
 set(SEGUE_SANITIZE "" CACHE STRING "Sanitizers, as for -fsanitize=")
 set(SEGUE_PROFILE "" CACHE STRING "The step of profile-guided optimization: generate or use. See scripts/optimize.sh")
 # Most compile time goes into headers and templates, which a unity build processes once per batch.
@@ -88,7 +95,11 @@ add_library(segue_options INTERFACE)
 target_include_directories(segue_options INTERFACE $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}>)
 target_compile_definitions(segue_options INTERFACE SEGUE_VERSION="${PROJECT_VERSION}")
 target_compile_options(segue_options INTERFACE -Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual)
-if(NOT SEGUE_SANITIZE AND NOT SEGUE_PROFILE)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
+  # This warning reports any lookup that takes a temporary key and returns a reference.
+  target_compile_options(segue_options INTERFACE -Wno-dangling-reference)
+endif()
+if(SEGUE_WERROR AND NOT SEGUE_SANITIZE AND NOT SEGUE_PROFILE)
   # Instrumentation and profiles cause false bounds and initialization warnings in GCC.
   target_compile_options(segue_options INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Werror>)
 endif()
