@@ -86,8 +86,9 @@ void copy_supported_arguments(const v1::QueueDefinition& from, v1::QueueDefiniti
 
 std::optional<std::int64_t> parse_age(std::string_view text) {
   constexpr std::string_view kUnits = "smhDMY";
-  constexpr std::uint64_t kDay = 86'400;
-  constexpr std::uint64_t kSeconds[] = {1, 60, 3600, kDay, 30 * kDay, 365 * kDay};
+  constexpr std::uint64_t kSecondsPerDay = 86'400;
+  constexpr std::uint64_t kSeconds[] = {
+      1, 60, 3600, kSecondsPerDay, 30 * kSecondsPerDay, 365 * kSecondsPerDay};
   constexpr std::uint64_t kMaxSeconds = kMaxExpirationMs / 1000;
   const std::size_t unit = text.empty() ? std::string_view::npos : kUnits.find(text.back());
   if (unit == std::string_view::npos) return std::nullopt;
