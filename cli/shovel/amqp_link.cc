@@ -8,12 +8,14 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <span>
 #include <vector>
 
 #include "cli/shovel/librabbitmq.h"
 #include "common/base/check.h"
 #include "common/base/utf8.h"
+#include "common/certificates/system_authorities.h"
 #include "common/names/rabbitmq_names.h"
 
 namespace segue::cli {
@@ -44,10 +46,17 @@ amqp_field_value_t amqp_boolean(bool value) {
   return {AMQP_FIELD_KIND_BOOLEAN, {.boolean = value ? 1 : 0}};
 }
 
+void trust_system_authorities(SSL_CTX* context) {
+  SSL_CTX_set_default_verify_paths(context);
+  // With this variable, the user has chosen another file, which OpenSSL has just loaded.
+  if (std::getenv("SSL_CERT_FILE") != nullptr) return;
+  if (const char* file = system_authorities_file()) SSL_CTX_load_verify_file(context, file);
+}
+
 Status configure_tls(amqp_socket_t* socket, const BrokerUrl& url) {
   auto* const context = static_cast<SSL_CTX*>(amqp_ssl_socket_get_context(socket));
   if (url.ca_file.empty()) {
-    SSL_CTX_set_default_verify_paths(context);
+    trust_system_authorities(context);
   } else if (amqp_ssl_socket_set_cacert(socket, url.ca_file.c_str()) != AMQP_STATUS_OK) {
     return Status(Code::kAccessRefused, "cannot load the PEM certificates in " + url.ca_file);
   }

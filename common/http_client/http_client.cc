@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/utf8.h"
+#include "common/certificates/system_authorities.h"
 #include "common/text/number_format.h"
 
 namespace segue {
@@ -53,6 +54,8 @@ CURLcode set_options(CURL* easy, const std::string& url, const HttpOptions& opti
   if (!options.ca_file.empty()) {
     set(CURLOPT_CAINFO, options.ca_file.c_str());
     set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));  // trust no other authority
+  } else if (const char* authorities = system_authorities_file()) {
+    set(CURLOPT_CAINFO, authorities);
   }
   if (!options.certificate_file.empty()) {
     set(CURLOPT_SSLCERT, options.certificate_file.c_str());
