@@ -1,6 +1,7 @@
 find_package(GTest REQUIRED)
 find_package(rapidcheck REQUIRED)
 include(GoogleTest)
+include(slow_tests.cmake)
 
 add_library(segue_test_options INTERFACE)
 target_link_libraries(segue_test_options INTERFACE GTest::gtest_main GTest::gmock rapidcheck)
@@ -19,6 +20,8 @@ endif()
 # Tests preload these libraries into a node to inject disk errors.
 add_library(segue_failing_sync MODULE fakes/failing_sync.cc)
 add_library(segue_failing_reads MODULE fakes/failing_reads.cc)
+
+set(discovery NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60)
 
 # segue_tests(NAME LIBRARIES library... [SOURCES pattern...] [OPTIMIZE] [PROCESSES])
 #
@@ -43,7 +46,11 @@ function(segue_tests name)
   if(arg_PROCESSES)
     add_dependencies(${target} segue_programs segue_failing_sync segue_failing_reads)
   endif()
-  gtest_discover_tests(${target} TEST_PREFIX ${name}/ NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60)
+  list(JOIN slow_${name} ":" slow)
+  gtest_discover_tests(${target} TEST_PREFIX ${name}/ ${discovery} TEST_FILTER "*-${slow}")
+  if(slow)
+    gtest_discover_tests(${target} TEST_PREFIX ${name}/ ${discovery} TEST_FILTER ${slow} PROPERTIES LABELS slow)
+  endif()
 endfunction()
 
 segue_tests(common LIBRARIES segue_http_server)
@@ -61,31 +68,59 @@ endforeach()
 target_compile_definitions(segue_guide_tests PRIVATE SEGUE_CXX="${CMAKE_CXX_COMPILER}"
   SEGUE_CXX_FLAGS="$<${sanitized}:-fsanitize=${SEGUE_SANITIZE}>")
 
-# segue_pytests(PREFIX PATTERN [MARKERS expression] [ENVIRONMENT NAME=value...])
+# segue_pytest(NAME ARGUMENTS argument... [LABELS label...] [ENVIRONMENT NAME=value...])
 #
-# Adds the CTest test PREFIX/FOLDER/NAME for each file operations/FOLDER/NAME.py that matches PATTERN. MARKERS selects
-# among the tests in these files. A file of which it selects nothing counts as skipped.
-function(segue_pytests prefix pattern)
-  cmake_parse_arguments(arg "" "MARKERS" "ENVIRONMENT" ${ARGN})
-  list(APPEND arg_ENVIRONMENT SEGUE_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  set(folder ${CMAKE_CURRENT_SOURCE_DIR}/operations)
-  file(GLOB files CONFIGURE_DEPENDS RELATIVE ${folder} ${folder}/${pattern})
-  foreach(file ${files})
-    string(REGEX REPLACE "\\.py$" "" name ${prefix}/${file})
-    add_test(NAME ${name}
-      COMMAND /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -m "${arg_MARKERS}" ${folder}/${file})
-    set_tests_properties(${name} PROPERTIES ENVIRONMENT "${arg_ENVIRONMENT}")
-    if(arg_MARKERS)
-      set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 5)
-    endif()
-  endforeach()
+# Adds a CTest test that runs pytest. It counts as skipped if the arguments select nothing.
+function(segue_pytest name)
+  cmake_parse_arguments(arg "" "" "ARGUMENTS;LABELS;ENVIRONMENT" ${ARGN})
+  list(APPEND arg_ENVIRONMENT SEGUE_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY} PYTHONDONTWRITEBYTECODE=1)
+  add_test(NAME ${name} COMMAND /usr/bin/python3 -m pytest -q -rfEs -p no:cacheprovider ${arg_ARGUMENTS})
+  set_tests_properties(${name} PROPERTIES ENVIRONMENT "${arg_ENVIRONMENT}" LABELS "${arg_LABELS}" SKIP_RETURN_CODE 5)
+endfunction()
+
+# segue_pytest_file(NAME FILE)
+#
+# Adds the tests of a Python file, divided by its markers `slow`. If the file's text has none that is recognized here,
+# all its tests are in the default set, so that no test is ever left out.
+function(segue_pytest_file name file)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${file})
+  file(READ ${file} text)
+  set(slow_file "\npytestmark = [^\n]*pytest\\.mark\\.slow")
+  if(text MATCHES "${slow_file}\\(parts=([1-9])\\)")
+    set(parts ${CMAKE_MATCH_1})
+    foreach(part RANGE 1 ${parts})
+      segue_pytest(${name}.${part} ARGUMENTS ${file} --part=${part}/${parts} LABELS slow)
+      set_tests_properties(${name}.${part} PROPERTIES COST 60)  # long tests start first
+    endforeach()
+  elseif(text MATCHES "${slow_file}")
+    segue_pytest(${name} ARGUMENTS ${file} LABELS slow)
+  elseif(text MATCHES "pytest\\.mark\\.slow")
+    segue_pytest(${name} ARGUMENTS ${file} -m "not slow")
+    segue_pytest(${name}.slow ARGUMENTS ${file} -m slow LABELS slow)
+  else()
+    segue_pytest(${name} ARGUMENTS ${file})
+  endif()
 endfunction()
 
 # These tests operate real processes from outside.
-segue_pytests(operations */test_*.py)
-# These tests mostly wait for timeouts, so they start first and overlap with the others.
-set_tests_properties(operations/clustering/test_replication operations/migration/test_migrate
-  operations/migration/test_migrate_live PROPERTIES COST 90)
+file(GLOB files CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} operations/*/test_*.py)
+foreach(file ${files})
+  string(REGEX REPLACE "\\.py$" "" name ${file})
+  segue_pytest_file(${name} ${CMAKE_CURRENT_SOURCE_DIR}/${file})
+endforeach()
+
+# segue_repeat_against_server(PREFIX PATTERN MARKERS)
+#
+# Adds the slow test PREFIX/protocols/NAME for each file operations/protocols/NAME.py that matches PATTERN. It runs the
+# tests that the expression MARKERS selects against segue-server.
+function(segue_repeat_against_server prefix pattern markers)
+  file(GLOB files CONFIGURE_DEPENDS operations/protocols/${pattern})
+  foreach(file ${files})
+    get_filename_component(name ${file} NAME_WE)
+    segue_pytest(${prefix}/protocols/${name} ARGUMENTS ${file} -m ${markers} LABELS slow
+      ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)
+  endforeach()
+endfunction()
 
 # The semantics, crash and AMQP tests also run against segue-server, except those that need several nodes or routers,
 # or a router that outlives its node.
@@ -93,12 +128,10 @@ set(needs_separate_processes
   DirectReplyTo.* TwoRouters.* *MovingShards.* Pressure.* ShortDeadline.*
   *.Line28WaitForAnUnavailableTarget* *.Line34ANodeThatWasDown*)
 list(JOIN needs_separate_processes ":" needs_separate_processes)
-set(against_server TEST_PREFIX server/ NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
-  PROPERTIES ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)
-gtest_discover_tests(segue_semantics_tests TEST_FILTER -${needs_separate_processes} ${against_server})
+set(against_server TEST_PREFIX server/ ${discovery} PROPERTIES ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)
+gtest_discover_tests(segue_semantics_tests TEST_FILTER -${needs_separate_processes} ${against_server} LABELS slow)
 gtest_discover_tests(segue_cluster_tests TEST_FILTER Crash.* ${against_server})
-segue_pytests(server protocols/test_amqp_*.py MARKERS "not separate_processes"
-  ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)
+segue_repeat_against_server(server test_amqp_*.py "not separate_processes")
 
 # CI runs only the selections "smoke" and "sanitized" under the sanitizers. `./dev soak` runs the rest.
 if(SEGUE_SANITIZE MATCHES "thread")
@@ -114,7 +147,7 @@ elseif(SEGUE_SANITIZE)
     SOURCES router/*hostile*.cc router/publish_model_test.cc node/*hostile*.cc node/*_property_test.cc
             storage/compactor_test.cc storage/file_disk_data_center_test.cc)
   # The code that faces the network. See operations/README.md.
-  segue_pytests(sanitized protocols/test_*.py MARKERS sanitized ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)
+  segue_repeat_against_server(sanitized test_*.py sanitized)
 else()
   include(client/install/test.cmake)
   include(client/python/test.cmake)

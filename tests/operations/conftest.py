@@ -9,6 +9,15 @@ from cluster import DEFAULT_KIND, SOURCE
 pytest.register_assert_rewrite(*(file.stem for file in SOURCE.glob("tests/operations/support/*_scenarios.py")))
 
 
+def pytest_addoption(parser):
+    parser.addoption("--part", default="1/1", metavar="K/N", help="run every Nth test, starting with number K")
+
+
+def pytest_collection_modifyitems(config, items):
+    part, parts = map(int, config.getoption("part", "1/1").split("/"))
+    items[:] = items[part - 1::parts]
+
+
 @pytest.fixture
 def make_cluster(tmp_path):
     """Returns a function that takes the arguments of Cluster, and returns a started cluster."""

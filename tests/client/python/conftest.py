@@ -18,6 +18,10 @@ sys.path.insert(0, INSTALLED.name)
 segue = importlib.import_module("segue")
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "slow: is not in the default set of ./dev test")
+
+
 def pytest_unconfigure():
     INSTALLED.cleanup()
 

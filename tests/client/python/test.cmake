@@ -1,4 +1,4 @@
 # Installs the Python client into a temporary directory, and tests it against real clusters.
-add_test(NAME client/Python COMMAND /usr/bin/python3 -m pytest -q -p no:cacheprovider ${CMAKE_CURRENT_LIST_DIR})
-set_tests_properties(client/Python PROPERTIES TIMEOUT 600
-  ENVIRONMENT "SEGUE_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY};PYTHONDONTWRITEBYTECODE=1")
+segue_pytest(client/Python ARGUMENTS ${CMAKE_CURRENT_LIST_DIR} -m "not slow")
+segue_pytest(client/Python.slow ARGUMENTS ${CMAKE_CURRENT_LIST_DIR} -m slow LABELS slow)
+set_tests_properties(client/Python PROPERTIES COST 60)  # long tests start first

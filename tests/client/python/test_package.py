@@ -4,6 +4,8 @@ import shutil
 import subprocess
 import sys
 
+import pytest
+
 from cluster import SOURCE, TIMEOUT
 from python_cluster import PACKAGE, tcp_cluster
 
@@ -29,6 +31,7 @@ def test_the_example_on_the_front_page_prints_what_its_comment_says(installed, c
     assert printed.splitlines() == re.findall(r"# prints (.*)", program) == ["order 1"]
 
 
+@pytest.mark.slow
 def test_types(installed, tmp_path):
     """Checks the package and the examples, and that a type checker finds a user's mistakes."""
     shutil.copytree(f"{installed}/segue", tmp_path / "segue")

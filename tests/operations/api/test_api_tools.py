@@ -5,6 +5,7 @@ import resource
 import signal
 from urllib.parse import quote
 
+import pytest
 from pika import spec
 
 from amqp_client import Connection, properties
@@ -22,6 +23,7 @@ def test_the_overview_counts_each_publish_once(cluster, channel):
     assert cluster.get("overview")["message_stats"]["publish"] == 100
 
 
+@pytest.mark.slow
 def test_a_queue_has_the_gauges_of_rabbitmq(cluster, channel):
     def gauges():
         queue = cluster.get("queues/%2F/q")

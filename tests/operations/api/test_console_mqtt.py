@@ -11,6 +11,8 @@ from mqtt_client import Will
 from mqtt_fixtures import Broker
 from stomp_client import Client as StompClient
 
+pytestmark = pytest.mark.slow  # needs a browser
+
 HOSTILE = "<img src=x onerror=window.hacked=1>\"'/%2F?&é"
 EVERYTHING = {"configure": ".*", "write": ".*", "read": ".*"}
 

@@ -12,6 +12,8 @@ from mqtt_client import Client, Will
 from openapi import API, COMPONENTS, DESCRIPTION
 from stomp_client import Client as StompClient
 
+pytestmark = pytest.mark.slow
+
 
 def validate(method, path, answer):
     """Checks the body of a response with status 200 against its closed schema, and returns it."""

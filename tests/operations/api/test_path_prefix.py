@@ -9,7 +9,6 @@ from urllib.parse import urljoin
 import pytest
 import yaml
 
-from browser import Console, start_chromium
 from cluster import TIMEOUT, fetch
 
 PREFIX = "/tools/segue"
@@ -46,7 +45,10 @@ def reverse_proxy(routes):
 
 
 @pytest.mark.parametrize("forwarded", ["", PREFIX], ids=["stripped", "kept"])
+@pytest.mark.slow  # needs a browser
 def test_the_console_and_the_api_work_behind_a_proxy(make_cluster, forwarded):
+    from browser import Console, start_chromium  # the default tests run without Selenium
+
     cluster = make_cluster(nodes=1, settings={"http": {"path_prefix": forwarded}} if forwarded else {})
     cluster.api("PUT", "queues/%2F/a%2Fb", {"durable": True})
     cluster.api("PUT", "users/ann", {"password": LOGIN[1], "tags": "administrator"})

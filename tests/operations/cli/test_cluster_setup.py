@@ -17,6 +17,8 @@ import yaml
 
 from cluster import BIN, SOURCE, TIMEOUT, SingleProcess, eventually, fetch, make_certificate
 
+pytestmark = pytest.mark.slow
+
 HOSTS = ["mq1", "10.0.0.2", "fd00::3"]
 
 

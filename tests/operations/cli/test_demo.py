@@ -12,6 +12,8 @@ import pytest
 
 from cluster import BIN, SOURCE
 
+pytestmark = pytest.mark.slow
+
 SCRIPT = SOURCE / "scripts/demo.py"
 
 

@@ -11,6 +11,8 @@ import pytest
 
 from cluster import BIN, SOURCE, TIMEOUT, eventually
 
+pytestmark = pytest.mark.slow
+
 BLOCK = re.compile(r"^(?:<!-- file: (\S+) -->\n)?```([^\n]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 # The values that "Scale one queue" says can differ. Positions below 100 count only as early.

@@ -11,6 +11,8 @@ import pytest
 
 from cluster import BIN, TIMEOUT, eventually
 
+pytestmark = pytest.mark.slow
+
 
 class Up:
     """Runs `segue up` repeatedly on one data directory."""

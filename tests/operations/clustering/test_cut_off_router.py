@@ -17,6 +17,8 @@ from monitoring import Scrape, request, wait_for
 from relays import cut, start_behind_relays
 from test_replication_commands import wait_until_healthy
 
+pytestmark = pytest.mark.slow(parts=2)
+
 
 def open_channel(cluster, router):
     channel = Connection(cluster.address(router, "amqp")).channel()

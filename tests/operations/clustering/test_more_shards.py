@@ -69,6 +69,7 @@ def test_an_invalid_count_changes_nothing(cluster, count):
     assert len(cluster.shards()) == 8
 
 
+@pytest.mark.slow
 def test_new_shards_are_replicated_also_to_a_node_that_missed_them(make_cluster):
     cluster = make_cluster(nodes=3, replicas=3, settings={"shards": 3})
     cluster.wipe("n3")

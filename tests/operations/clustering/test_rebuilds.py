@@ -2,10 +2,14 @@
 
 import shutil
 
+import pytest
+
 from cluster import eventually
 from cluster_helpers import outcome
 from monitoring import request
 from test_replication_commands import LINES, fill_queue, refusal, status, wait_until_healthy
+
+pytestmark = pytest.mark.slow
 
 
 def test_an_interrupted_rebuild_shows_its_progress_and_continues(make_cluster):

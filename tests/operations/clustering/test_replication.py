@@ -17,6 +17,8 @@ import pytest
 
 from cluster import TIMEOUT, eventually, fetch
 
+pytestmark = pytest.mark.slow(parts=3)
+
 NODES = ["n1", "n2", "n3"]
 
 
@@ -25,7 +27,7 @@ def make(make_cluster):
     """Returns a function that makes a cluster with a shard per node. Other arguments are `replication` settings."""
 
     def make(nodes=3, replicas=3, start=True, settings=None, **replication):
-        settings = {"shards": nodes, "timeouts": {"reconnect_max": "200ms"}} | (settings or {})
+        settings = {"shards": nodes} | (settings or {})
         if replicas:
             settings["replication"] = {"failure_timeout": "750ms"} | replication
         return make_cluster(nodes=nodes, replicas=replicas, start=start, settings=settings)
@@ -125,43 +127,6 @@ def wait_until_replaced(cluster, node):
 
 def wait_until_at_home(cluster):
     return cluster.wait_for_shards(lambda shard: shard["available"] and shard["node"] == shard["home"])
-
-
-def test_messages_and_declares_survive_the_loss_of_every_disk_in_turn(make):
-    cluster = make()
-    queues = Queues(cluster)
-    remaining = set(NODES)
-    while remaining:
-        leader = cluster.shards()[0]["node"]  # of the catalog
-        node = leader if leader in remaining else min(remaining)
-        remaining.remove(node)
-        cluster.segue("queue", "declare", f"before-{node}")
-        queues.publish()
-        cluster.wipe(node)
-        cluster.segue("queue", "declare", f"without-{node}")
-        queues.publish()
-        queues.check()
-        wait_until_replaced(cluster, node)
-        cluster.start(node)
-        cluster.wait_until_in_sync()
-    # Only rebuilt copies are left. A restarted router has only the catalog that the nodes give it.
-    cluster.restart("r1")
-    queues.check()
-    names = cluster.segue("queue", "list", "--names").split()
-    assert {f"{when}-{node}" for when in ("before", "without") for node in NODES} <= set(names)
-
-
-def test_a_returning_node_catches_up_and_leads_again(make):
-    cluster = make()
-    queues = Queues(cluster)
-    home = cluster.shards()[1]["home"]
-    for fail, recover in ((cluster.kill, cluster.start), (cluster.pause, cluster.resume)):
-        fail(home)
-        queues.publish()
-        recover(home)
-        assert wait_until_at_home(cluster)[1]["node"] == home
-        queues.check()
-        cluster.wait_until_in_sync()
 
 
 def test_a_crash_of_all_nodes_needs_no_snapshot_of_the_catalog(make, tmp_path):

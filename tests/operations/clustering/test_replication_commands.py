@@ -4,8 +4,12 @@ import json
 import re
 import shutil
 
+import pytest
+
 from cluster import eventually
 from cluster_helpers import outcome
+
+pytestmark = pytest.mark.slow
 
 LINES = "".join(f"message {number}\n" for number in range(100))
 

@@ -5,6 +5,8 @@ import pytest
 from cluster import eventually
 from monitoring import Scrape, publish, request, wait_for
 
+pytestmark = pytest.mark.slow
+
 NODES = ["n1", "n2", "n3"]
 
 

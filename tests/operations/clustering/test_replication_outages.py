@@ -3,9 +3,13 @@
 import json
 import shutil
 
+import pytest
+
 from cluster import eventually, fetch
 from cluster_helpers import outcome
 from test_replication_commands import LINES, fill_queue, refusal, wait_until_healthy
+
+pytestmark = pytest.mark.slow
 
 NODES = ["n1", "n2", "n3"]
 EMPTY = "no running node has any data"

@@ -3,6 +3,8 @@
 import collections
 import re
 
+import pytest
+
 from cluster import eventually, fetch
 
 
@@ -29,6 +31,7 @@ def test_status_suggests_a_rebalance_until_the_shards_are_even(make_cluster):
     assert "rebalance" not in cluster.segue("status")
 
 
+@pytest.mark.slow
 def test_nodes_do_not_read_unchanged_records_from_etcd(make_cluster):
     cluster = make_cluster(nodes=3, replicas=3, settings={"shards": 32})
 

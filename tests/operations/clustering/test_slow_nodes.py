@@ -2,8 +2,12 @@
 
 import json
 
+import pytest
+
 from cluster import eventually
 from monitoring import publish, wait_for
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_node_with_a_slow_disk_steps_aside_until_it_has_recovered(make_cluster):

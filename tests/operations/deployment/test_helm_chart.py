@@ -16,6 +16,8 @@ from cryptography import x509
 
 from cluster import BIN, SOURCE, TIMEOUT
 
+pytestmark = pytest.mark.slow  # needs Helm
+
 CHART = SOURCE / "deploy/helm/segue"
 HA = ("--values", CHART / "values-ha.yaml")
 WORKLOADS = {"nodes": "StatefulSet/segue-node", "routers": "Deployment/segue-router", "etcd": "StatefulSet/segue-etcd"}

@@ -17,6 +17,8 @@ import yaml
 from amqp_client import Connection
 from cluster import BIN, SOURCE, TIMEOUT, eventually, fetch
 
+pytestmark = pytest.mark.slow  # needs root
+
 CLONE_NEWNET = 0x40000000
 V4, V6 = "10.9.0.1", "fd00::1"
 HOSTS = f"127.0.0.1 localhost\n{V4} four both\n{V6} six both\n"

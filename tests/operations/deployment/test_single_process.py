@@ -65,6 +65,7 @@ def in_own_network(function):
         thread.submit(enter).result()
 
 
+@pytest.mark.slow  # needs root
 def test_runs_without_a_configuration_and_then_with_the_documented_one(tmp_path):
     page = (SOURCE / "docs/how-to/run-one-process.md").read_text()
     (tmp_path / "cluster.yaml").write_text(re.search(r"```yaml\n(.*?)```", page, re.S)[1])
@@ -108,6 +109,7 @@ def test_runs_without_a_configuration_and_then_with_the_documented_one(tmp_path)
 
 @pytest.mark.parametrize("flags, ports", [(["--mqtt"], {1883, 15675}), (["--stomp"], {61613, 15674}),
                                           (["--mqtt", "--stomp"], {1883, 15675, 61613, 15674})])
+@pytest.mark.slow  # needs root
 def test_one_flag_enables_a_protocol_on_loopback(make_server, tmp_path, flags, ports):
     def scenario():
         with open(tmp_path / "log", "w") as log, \

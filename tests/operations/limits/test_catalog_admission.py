@@ -9,6 +9,8 @@ from amqp_client import Closed
 from cluster import eventually, fetch
 from test_quotas import accepts, reconnect, tenant
 
+pytestmark = pytest.mark.slow
+
 
 def set_policy(cluster, definition, name="p", kind="policies", **options):
     return cluster.api("PUT", f"{kind}/v/{name}", {"pattern": ".", "definition": definition}, **options)

@@ -15,6 +15,8 @@ from mqtt_fixtures import broker, payloads, shared_cluster  # noqa: F401 (fixtur
 from mqtt_routers import connect, keep, resume, send
 from tenant_checks import memory_mib
 
+pytestmark = pytest.mark.slow
+
 MIB = 1 << 20
 LIMIT_MIB = 128
 QUOTA_EXCEEDED = 0x97

@@ -10,12 +10,16 @@ import subprocess
 import time
 from pathlib import Path
 
+import pytest
+
 from amqp_client import Connection
 from cluster import SOURCE, TIMEOUT, eventually
 from monitoring import Scrape
 from mqtt_client import CONNACK, V3, V5, Client, connect_packet, publish_packet
 from mqtt_routers import connect, keep, retained, send
 from tenant_checks import add_administrator, add_tenant, repeating
+
+pytestmark = pytest.mark.slow
 
 
 def retain(cluster, topics, body):

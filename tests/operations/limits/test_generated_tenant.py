@@ -5,6 +5,8 @@ import pytest
 from tenant_generator import exploration, run_round, run_shape, run_wire_round
 from tenant_shapes import SHAPES
 
+pytestmark = pytest.mark.slow(parts=3)
+
 
 @pytest.fixture(scope="module")
 def explorer():

@@ -8,6 +8,8 @@ from pika import spec
 from amqp_client import Closed, Connection, properties
 from cluster import eventually
 
+pytestmark = pytest.mark.slow
+
 QUOTA = 200_000
 LANE_BYTES = 16 << 10
 FAIR = {"x-fair": True, "x-key-source": "routing-key"}

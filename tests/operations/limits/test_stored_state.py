@@ -14,6 +14,8 @@ from build_settings import SANITIZED
 from cluster import eventually
 from monitoring import request
 
+pytestmark = pytest.mark.slow
+
 MIB = 1 << 20
 
 

@@ -8,6 +8,8 @@ from cluster import eventually
 from queue_helpers import cluster_for, interrupt, open_channel, publish, set_policy, status, take
 from tenant_checks import loop_cpu_ns
 
+pytestmark = pytest.mark.slow
+
 CONSUMERS = 600
 
 

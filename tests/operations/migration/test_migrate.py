@@ -24,6 +24,8 @@ from protocol_migration import check_migration
 from two_brokers import (LOGIN, amqp_url, api_url, bodies_in, drain, fill, length, make_broker, migrate,  # noqa: F401
                          numbered, open_channel, source, target)
 
+pytestmark = pytest.mark.slow(parts=3)
+
 
 def shovel(source, target, *options):
     return "shovel", "--from", amqp_url(source), "--queue", "q", "--to", amqp_url(target), *options

@@ -16,6 +16,8 @@ import pytest
 from cluster import TIMEOUT
 from two_brokers import fill, make_broker, source, target  # noqa: F401
 
+pytestmark = pytest.mark.slow
+
 
 @contextlib.contextmanager
 def relay(address, on_connection):

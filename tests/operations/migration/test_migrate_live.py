@@ -14,6 +14,8 @@ from queue_helpers import bodies, pending, take
 from two_brokers import (LOGIN, api_url, bodies_in, drain, fill, length, make_broker, migrate,  # noqa: F401
                          numbered, open_channel, source, target)
 
+pytestmark = pytest.mark.slow(parts=3)
+
 
 def consume(cluster, queue, prefetch=0, **options):
     channel = open_channel(cluster)

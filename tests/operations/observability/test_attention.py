@@ -6,6 +6,8 @@ import pytest
 
 from cluster import eventually
 
+pytestmark = pytest.mark.slow
+
 
 def declare(cluster, *names, vhost="/", **arguments):
     cluster.api("POST", "definitions", {"vhosts": [{"name": vhost}], "queues": [

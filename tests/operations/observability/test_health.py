@@ -13,6 +13,8 @@ import pytest
 from cluster import BIN, TIMEOUT, eventually, fetch
 from monitoring import Scrape, request, wait_for
 
+pytestmark = pytest.mark.slow
+
 OK = (200, "ok\n")
 
 

@@ -13,6 +13,8 @@ import yaml
 from cluster import SOURCE, TIMEOUT, Cluster, eventually, fetch
 from monitoring import MONITORING, Scrape, publish, request, wait_for
 
+pytestmark = pytest.mark.slow  # needs Prometheus
+
 AWKWARD_NAME = 'a "quoted" \\ {näme}'
 ALERTS = [rule for group in yaml.safe_load((MONITORING / "alerts.yaml").read_text())["groups"]
           for rule in group["rules"]]

@@ -11,6 +11,8 @@ import pytest
 from cluster import eventually
 from monitoring import Scrape
 
+pytestmark = pytest.mark.slow
+
 
 @contextlib.contextmanager
 def starving(cluster, victim, pause):

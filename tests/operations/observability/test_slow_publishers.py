@@ -13,6 +13,8 @@ from cluster import SOURCE, eventually
 from monitoring import Scrape
 from queue_helpers import status
 
+pytestmark = pytest.mark.slow
+
 METRIC = "segue_router_throttled_sessions"
 RUNNING = ("running", None, None)
 PAGE = (SOURCE / "docs/how-to/troubleshoot-a-queue.md").read_text()

@@ -15,6 +15,8 @@ from selenium.webdriver.support.select import Select
 from browser import Console, start_chromium
 from cluster import eventually
 
+pytestmark = pytest.mark.slow  # needs a browser
+
 
 @pytest.fixture(scope="module")
 def driver():

@@ -317,6 +317,7 @@ def rhea(broker, tmp_path_factory):
 
 
 @pytest.mark.parametrize("settle_mode", [0, 1], ids=["unsettled", "presettled"])
+@pytest.mark.slow  # needs npm
 def test_rhea_sends_and_receives_more_than_its_windows(broker, rhea, queue, settle_mode):
     outcomes, received = rhea(f"""
         const options = {{snd_settle_mode: {settle_mode}}};
@@ -327,6 +328,7 @@ def test_rhea_sends_and_receives_more_than_its_windows(broker, rhea, queue, sett
     wait_for_messages(broker, queue, 0)
 
 
+@pytest.mark.slow  # needs npm
 def test_rhea_with_each_outcome_and_a_drain(broker, rhea):
     queue = declare(broker, {"x-max-length": 2, "x-overflow": "reject-publish"})
     outcomes, seen = rhea("""
@@ -350,6 +352,7 @@ def test_rhea_with_each_outcome_and_a_drain(broker, rhea):
     assert seen == [["a", 0], ["a", 0], ["a", 1], ["b", 0]]
 
 
+@pytest.mark.slow  # needs npm
 def test_rhea_answers_a_large_request_over_tls_with_a_certificate(broker, rhea, queue):
     tls = {"transport": "tls", "ca": broker.certificate_file, "cert": broker.device["certificate_file"],
            "key": broker.device["key_file"], "servername": ""}
@@ -366,6 +369,7 @@ def test_rhea_answers_a_large_request_over_tls_with_a_certificate(broker, rhea, 
                 queue, "amqps", max_frame_size=4096, **tls) == [7, True]
 
 
+@pytest.mark.slow  # needs npm
 def test_rhea_reads_a_stream_that_proton_has_written(broker, rhea, connection):
     stream = declare(broker, {"x-queue-type": "stream"})
     send(connection, stream, *({"n": number} for number in range(5)))

@@ -162,6 +162,7 @@ def test_a_publish_that_times_out_is_rejected_or_ends_its_presettled_link(make_c
     eventually(lambda: sender.send(message("stored")) == ACCEPTED)
 
 
+@pytest.mark.slow  # needs root
 def test_a_full_disk_rejects_messages_and_can_be_emptied_on_the_same_session(on_disks, open_session):  # noqa: F811
     cluster = on_disks(60, settings={"timeouts": {"shard_unavailable_timeout": "2s"}})
     queue, session = declare(cluster), open_session(cluster)
@@ -196,6 +197,7 @@ def test_a_router_that_stops_reports_the_outcomes_of_the_messages_that_it_has_ta
     broker.pause("n2")
     numbers = [sender.publish(message(body)) for body in range(10)]
     late = Connection(broker.address("r2", "amqp"), open_now=False)
+    open_session(broker, "r2")  # connections are accepted in order, so `late` has now left the listen backlog
     session.connection.session()  # the router has now read the messages
     broker.processes["r2"].terminate()
     broker.wait_for_log("r2", "event=router_stopping")

@@ -72,6 +72,7 @@ def test_a_celery_worker_returns_results_while_it_holds_scheduled_tasks(url):
         assert app.send_task("celery_app.add", (3, 4), countdown=0.1).get(TIMEOUT) == 7
 
 
+@pytest.mark.slow
 def test_a_celery_worker_serves_all_its_busy_queues(url, tmp_path):
     queues, log, sample = ["emails", "billing", "reports", "images"], tmp_path / "tasks", 80
     log.touch()

@@ -11,6 +11,8 @@ from pika import spec
 from amqp_client import BODY, Closed, Connection, frame, properties
 from cluster import eventually
 
+pytestmark = pytest.mark.slow
+
 QUEUES = [f"q{number}" for number in range(8)]
 BURST = 200
 

@@ -79,6 +79,7 @@ def test_an_auto_delete_queue_is_gone_when_the_end_of_its_consumer_is_confirmed(
 
 
 @pytest.mark.separate_processes
+@pytest.mark.slow
 def test_cancelling_returns_while_an_auto_delete_queue_cannot_be_deleted(cluster, channel):
     for number in range(16):
         channel.declare(f"auto{number}", auto_delete=True)

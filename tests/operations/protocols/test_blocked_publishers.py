@@ -18,6 +18,8 @@ from queue_helpers import bodies, pending, publish, status, take
 from small_disks import on_disks  # noqa: F401 (a fixture)
 from tenant_checks import memory_mib
 
+pytestmark = pytest.mark.slow
+
 TIMEOUT = 1  # timeouts.shard_unavailable_timeout, in seconds
 SETTINGS = {"timeouts": {"shard_unavailable_timeout": f"{TIMEOUT}s"}, "limits": {"max_unconfirmed": 20}}
 BODIES = [b"%d" % number for number in range(100)]  # more than a connection's window

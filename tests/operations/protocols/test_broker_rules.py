@@ -202,6 +202,7 @@ def test_a_dead_letter_reports_its_rejections_by_quorum_queues(without_users, op
 
 
 @pytest.mark.separate_processes
+@pytest.mark.slow
 def test_a_subscription_survives_a_catalog_failover(make_cluster, open_client):
     cluster = make_cluster(nodes=3, replicas=3, mqtt=True, stomp=True,
                            settings={"shards": 4, "timeouts": {"request": "4s"}})
@@ -220,6 +221,7 @@ def test_a_subscription_survives_a_catalog_failover(make_cluster, open_client):
 
 
 @pytest.mark.separate_processes
+@pytest.mark.slow
 def test_a_request_is_not_repeated_for_a_client_that_has_left(make_cluster, open_client):
     """A repeated basic.get would lose its message, and a repeated SUBSCRIBE would hold up the will."""
     cluster = make_cluster(mqtt=True, settings={"timeouts": {"shard_unavailable_timeout": "10m"}})

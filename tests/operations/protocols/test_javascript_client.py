@@ -10,7 +10,7 @@ import pytest
 from cluster import SOURCE, TIMEOUT, eventually
 from npm_packages import install_packages
 
-pytestmark = pytest.mark.not_sanitized("tests a client of the native protocol")
+pytestmark = [pytest.mark.slow, pytest.mark.not_sanitized("tests a client of the native protocol")]  # needs npm
 
 EXAMPLE = "client/examples/javascript"
 PACKAGES = [

@@ -13,6 +13,8 @@ import transports
 from cluster import MQTT_LISTENERS, STOMP_LISTENERS, TIMEOUT, Cluster, SingleProcess, eventually, running_cluster
 from monitoring import Scrape
 
+pytestmark = pytest.mark.slow
+
 MIB = 1 << 20
 KINDS = [SingleProcess, pytest.param(Cluster, marks=pytest.mark.separate_processes)]
 # Around the smallest shared body, a frame of AMQP 0-9-1, and the most that a socket reads ahead.

@@ -22,7 +22,7 @@ from queue_helpers import interrupt, status
 from small_disks import on_disks  # noqa: F401 (a fixture)
 from stomp_client import Client as StompClient
 
-pytestmark = pytest.mark.separate_processes
+pytestmark = [pytest.mark.slow, pytest.mark.separate_processes]
 
 SERVER_BUSY, SESSION_TAKEN_OVER, SHUTTING_DOWN = 0x89, 0x8E, 0x8B
 SOAK = os.environ.get("SEGUE_SOAK") == "1"

@@ -10,6 +10,8 @@ from mqtt_fixtures import broker, payloads, shared_cluster  # noqa: F401 (fixtur
 from mqtt_routers import connect, keep, queue_of, resume, send
 from small_disks import on_disks  # noqa: F401 (a fixture)
 
+pytestmark = pytest.mark.slow
+
 SERVER_BUSY, QUOTA_EXCEEDED = 0x89, 0x97
 
 

@@ -11,7 +11,7 @@ import pytest
 from mqtt_state import run_rounds
 from relays import start_behind_relays
 
-pytestmark = pytest.mark.separate_processes
+pytestmark = [pytest.mark.slow, pytest.mark.separate_processes]
 
 SOAK = os.environ.get("SEGUE_SOAK") == "1"
 

@@ -10,7 +10,6 @@ import uuid
 import paho.mqtt.client as paho
 import pytest
 
-from browser import page_with_script
 from cluster import MQTT_LISTENERS, TIMEOUT, eventually, make_certificate, running_cluster
 from mqtt_client import PINGREQ, PINGRESP, PUBACK, Client, Closed, Will, connect_packet, frame, publish_packet
 from npm_packages import open_package
@@ -88,7 +87,8 @@ def test_mosquitto_clients(broker, topic, listener, version):
 @pytest.mark.parametrize("version", [paho.MQTTv311, paho.MQTTv5])
 @pytest.mark.parametrize("listener", MQTT_LISTENERS)
 def test_paho(broker, topic, listener, version):
-    client = paho.Client(topic, protocol=version, transport="websockets" if listener.startswith("web") else "tcp")
+    client = paho.Client(client_id=topic, protocol=version,
+                         transport="websockets" if listener.startswith("web") else "tcp")
     client.ws_set_options("/ws")
     client.username_pw_set("root", "secret")
     if listener.endswith("s"):
@@ -251,7 +251,10 @@ ROUND_TRIP = """
 
 
 @pytest.mark.not_sanitized("needs a browser")
+@pytest.mark.slow  # needs a browser
 def test_mqtt_js_in_a_browser(broker, mqtt_js, topic):
+    from browser import page_with_script  # the default tests run without Selenium
+
     with page_with_script(mqtt_js) as (driver, _):
         for scheme, listener, version in ("ws", "web_mqtt", 4), ("wss", "web_mqtts", 5):
             url = f"{scheme}://{broker.address(listener=listener)}/ws"

@@ -13,7 +13,6 @@ import uuid
 import pytest
 import stomp
 
-from browser import page_with_script
 from cluster import SOURCE, STOMP_LISTENERS, TIMEOUT, eventually, make_certificate, running_cluster
 from npm_packages import open_package
 from stomp_client import Client, Closed, Refused, frame, open_client
@@ -139,7 +138,10 @@ ROUND_TRIP = """
 
 
 @pytest.mark.not_sanitized("needs a browser")
+@pytest.mark.slow  # needs a browser
 def test_stomp_js_in_a_browser(broker, name):
+    from browser import page_with_script  # the default tests run without Selenium
+
     with open_package("@stomp/stompjs", *STOMP_JS) as package:
         script = package.extractfile("package/bundles/stomp.umd.min.js").read()
     with page_with_script(script) as (driver, port):
@@ -242,6 +244,7 @@ def test_the_anonymous_user_and_the_default_virtual_host(make_cluster):
             assert web.status == status
 
 
+@pytest.mark.slow
 def test_heartbeats(broker):
     with (open_client(broker, heart_beat="0,0") as without, Client(open_websocket(broker), heart_beat="0,1000") as web,
           open_client(broker, heart_beat="2000,0") as beating, open_client(broker, heart_beat="2000,0") as silent):

@@ -2,12 +2,15 @@
 
 import json
 
+import pytest
 from pika import spec
 
 from amqp_client import Connection, properties
 from build_settings import SANITIZED
 from cluster import eventually
 from monitoring import wait_for
+
+pytestmark = pytest.mark.slow
 
 
 def declare(channel, queue, to=None, **arguments):

@@ -18,6 +18,8 @@ from amqp_client import Channel, Closed, Connection, properties
 from cluster import eventually, running_cluster
 from queue_helpers import pending, refusal, status
 
+pytestmark = pytest.mark.slow
+
 PREFETCH = 3
 MAX_LENGTH = 6
 DELIVERY_LIMIT = 2

@@ -10,6 +10,8 @@ from amqp_client import Connection
 from cluster import eventually
 from queue_helpers import interrupt, status
 
+pytestmark = pytest.mark.slow
+
 GROUPS = {"x-key-source": "correlation-id", "x-message-groups": True}
 KEYS = [f"key{number}" for number in range(12)]
 

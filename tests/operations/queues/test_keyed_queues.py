@@ -11,6 +11,8 @@ from cluster import eventually
 from queue_helpers import (FAULTS, bodies, cluster_for, interrupt, open_channel, pending, publish, refusal,
                            set_policy, status, take)
 
+pytestmark = pytest.mark.slow
+
 SOURCES = ["routing-key", "correlation-id", "header:tenant"]
 BY_ID = {"x-key-source": "correlation-id"}
 FAIR = BY_ID | {"x-fair": True}

@@ -11,6 +11,8 @@ from queue_helpers import cluster_for, interrupt, open_channel, set_policy, stat
 from test_keyed_queues import BY_ID, consumer, send
 from test_partitions import KEYS, resize, states
 
+pytestmark = pytest.mark.slow
+
 POLICY = {"pattern": "^k$", "definition": {"partitions": 4, "key-source": "correlation-id"}}
 IGNORED = "had an exclusive consumer, so ignores policy p"
 

@@ -12,6 +12,8 @@ from cluster import eventually
 from queue_helpers import bodies, cluster_for, interrupt, open_channel, pending, publish, refusal, set_policy, status, take
 from test_keyed_queues import BY_ID, by_key, consumer, key_of, send
 
+pytestmark = pytest.mark.slow
+
 KEYS = [f"key{number}" for number in range(40)]
 
 

@@ -10,6 +10,8 @@ from amqp_client import Closed, Connection, method_frame, properties
 from build_settings import SANITIZED
 from cluster import eventually
 
+pytestmark = pytest.mark.slow
+
 # Lookahead selects the backtracking matcher, which cannot decide whether this name matches.
 EXPONENTIAL, HARD_NAME = "^(?!x)(a+)+$", "a" * 60 + "!"
 QUORUM = {"x-queue-type": "quorum"}

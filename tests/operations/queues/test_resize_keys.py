@@ -10,6 +10,8 @@ from queue_helpers import FAULTS, bodies, cluster_for, interrupt, open_channel, 
 from test_keyed_queues import BY_ID, by_key, consumer, key_of, send
 from test_partitions import KEYS, resize, states
 
+pytestmark = pytest.mark.slow
+
 KINDS = {"plain": {}, "groups": {"x-message-groups": True}, "fair": {"x-fair": True},
          "quorum": {"x-queue-type": "quorum"}}
 

@@ -10,6 +10,8 @@ from amqp_client import Closed, Connection, Message
 from cluster import eventually
 from monitoring import wait_for
 
+pytestmark = pytest.mark.slow
+
 QUEUES = range(6)
 MODES = pytest.mark.parametrize("replicas", [None, 3], ids=["single copies", "replicated"])
 

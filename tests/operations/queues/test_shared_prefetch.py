@@ -9,6 +9,8 @@ import pytest
 from cluster import TIMEOUT, eventually
 from queue_helpers import interrupt, publish, status
 
+pytestmark = pytest.mark.slow
+
 PARTITIONED = {"x-key-source": "correlation-id", "x-partitions": 8}
 
 

@@ -13,6 +13,8 @@ from cluster import eventually
 from queue_helpers import (FAULTS, bodies, cluster_for, interrupt, open_channel, pending, publish, refusal,
                            set_policy, status, take)
 
+pytestmark = pytest.mark.slow
+
 STREAM = {"x-queue-type": "stream"}
 TRACKED = {"x-stream-automatic-offset-tracking": True}
 

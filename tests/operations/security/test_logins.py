@@ -13,6 +13,8 @@ from pika import spec
 from amqp_client import CAPABILITIES, Closed, Connection
 from cluster import TIMEOUT, eventually, fetch
 
+pytestmark = pytest.mark.slow
+
 APP = ("app", "secret")
 PASSWORDS = (f"guess {number}" for number in itertools.count())
 

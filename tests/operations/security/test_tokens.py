@@ -19,6 +19,8 @@ from cluster import SOURCE, TIMEOUT, eventually
 from identity_provider import EVERYTHING, Provider, base64url
 from monitoring import wait_for
 
+pytestmark = pytest.mark.slow
+
 ADMINISTRATOR = EVERYTHING + " segue.tag:administrator"
 
 

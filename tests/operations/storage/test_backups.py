@@ -10,7 +10,7 @@ import pytest
 from cluster import TIMEOUT
 from cluster_helpers import back_up_online
 
-pytestmark = pytest.mark.separate_processes
+pytestmark = [pytest.mark.slow, pytest.mark.separate_processes]
 
 
 def stop(cluster):

@@ -8,6 +8,8 @@ import pytest
 
 from cluster import BIN, TIMEOUT, eventually
 
+pytestmark = pytest.mark.slow
+
 
 def ready(cluster):
     """Waits until the queue "q" is served and has messages, and returns their number."""

@@ -13,6 +13,8 @@ from queue_helpers import open_channel
 from small_disks import on_disks  # noqa: F401 (a fixture)
 from tenant_checks import memory_mib
 
+pytestmark = pytest.mark.slow  # needs root
+
 BODY = bytes(256 << 10)
 
 

@@ -15,6 +15,8 @@ import pytest
 
 from cluster import TIMEOUT
 
+pytestmark = pytest.mark.slow
+
 VERSIONS = sorted(path.name[len("data_of_"):-len(".tar.xz")] for path in Path(__file__).parent.glob("data_of_*.tar.xz"))
 
 
