@@ -1,28 +1,24 @@
 # One image with segue-server, segue-router, segue-node, segue and Debian's etcd. By default it runs segue-server.
 #   docker build -t segue -f deploy/Dockerfile .
-FROM debian:bookworm-slim AS build
+FROM debian:trixie-slim AS build
 WORKDIR /src
 COPY scripts/deps.sh scripts/lib.sh scripts/
-RUN scripts/deps.sh build && rm -rf /var/lib/apt/lists/*
+RUN scripts/deps.sh build bundle && rm -rf /var/lib/apt/lists/*
 COPY . .
 # Mount a compiler cache at /ccache to speed up the build. ccache hashes LANG, so pass the same value.
 ENV CCACHE_DIR=/ccache
 ARG LANG
 RUN cmake -S . -B build/release -G Ninja -DCMAKE_BUILD_TYPE=RelWithDebInfo -DSEGUE_TESTS=OFF -DSEGUE_BENCH=OFF \
-    && cmake --build build/release --target segue_programs \
-    && mkdir -p /out && cd build/release/bin && cp segue segue-node segue-router segue-server /out/ \
-    && strip /out/*
-RUN bash -ec '. scripts/lib.sh; copy_licenses /licenses'
+    && cmake --build build/release --target segue_programs
+RUN bash -e -o pipefail -c '. scripts/bundle.sh; stage_image build/release/bin /out'
 
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
 RUN apt-get update && apt-get install -y --no-install-recommends \
-      libprotobuf32 libzmq5 libsqlite3-0 libyaml-cpp0.7 libfmt9 libxxhash0 libre2-9 libsodium23 \
-      libpcre2-8-0 librabbitmq4 ca-certificates \
-      libssl3 libcurl4 libprometheus-cpp-core1.0 curl etcd-server etcd-client \
+      libprotobuf32t64 libzmq5 libsqlite3-0 libxxhash0 libsodium23 libpcre2-8-0 librabbitmq4 ca-certificates \
+      libssl3t64 libcurl4t64 libprometheus-cpp-core1.0 curl etcd-server etcd-client \
     && rm -rf /var/lib/apt/lists/* /var/lib/etcd \
     && useradd --system --uid 10001 --home-dir /var/lib/segue --create-home segue
-COPY --from=build /out/ /usr/local/bin/
-COPY --from=build /licenses/ /usr/share/licenses/segue/
+COPY --from=build /out/ /usr/local/
 COPY deploy/make-secrets.sh deploy/standalone/cluster.yaml /etc/segue/
 COPY deploy/standalone/start.sh /usr/local/bin/segue-standalone
 COPY deploy/start-etcd.sh /usr/local/bin/segue-etcd

@@ -15,6 +15,6 @@ export ETCD_LISTEN_PEER_URLS=https://0.0.0.0:2380 ETCD_PEER_CLIENT_CERT_AUTH=tru
 export ETCD_PEER_TRUSTED_CA_FILE=ca.crt ETCD_PEER_CERT_FILE=tls.crt ETCD_PEER_KEY_FILE=tls.key
 # Members are not also checked by address, because a replaced container gets a new one before DNS shows it.
 export ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true
-# At the default level, etcd 3.4 logs a warning about the client's certificate for every request of a node.
+# At the default level, etcd logs a warning about the client's certificate for every request of a node.
 export ETCD_LOGGER=zap ETCD_LOG_LEVEL="${ETCD_LOG_LEVEL:-error}"
 exec etcd "$@"

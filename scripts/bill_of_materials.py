@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Prints a bill of materials in CycloneDX 1.5 JSON: scripts/bill_of_materials.py VERSION COMMIT ARTIFACT=FILE...
 
-Each FILE lists the Debian packages in one artifact, as lines of NAME VERSION ARCHITECTURE.
+Each FILE lists the packages in one artifact. A line is either "DEBIAN_RELEASE NAME VERSION ARCHITECTURE" or
+"conda-forge NAME VERSION BUILD".
 """
 
 import json
@@ -10,11 +11,17 @@ from pathlib import Path
 from urllib.parse import quote
 
 
+def package_url(origin, name, version, variant):
+    if origin == "conda-forge":
+        return f"pkg:conda/{quote(name)}@{quote(version)}?build={variant}&channel={origin}"
+    return f"pkg:deb/debian/{quote(name)}@{quote(version)}?arch={variant}&distro={origin}"
+
+
 def main(version, commit, *lists):
     components = {}
     for artifact, file in (argument.split("=", 1) for argument in lists):
-        for name, package_version, architecture in map(str.split, Path(file).read_text().splitlines()):
-            purl = f"pkg:deb/debian/{quote(name)}@{quote(package_version)}?arch={architecture}&distro=bookworm"
+        for origin, name, package_version, variant in map(str.split, Path(file).read_text().splitlines()):
+            purl = package_url(origin, name, package_version, variant)
             component = components.setdefault(
                 purl, {"type": "library", "name": name, "version": package_version, "purl": purl, "properties": []})
             component["properties"].append({"name": "segue:part-of", "value": artifact})

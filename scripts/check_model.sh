@@ -29,7 +29,7 @@ compile() {
   mkdir "$work/$1"
   (cd "$work/$1" && spin -a "$models/$1.pml" &&
     gcc "${options[@]}" -w -DSAFETY -DNOREDUCE -DMEMLIM=3900 -o pan pan.c) ||
-    die "cannot compile tests/models/$1.pml" "./dev deps installs Spin"
+    die "cannot compile tests/models/$1.pml" "./dev test model installs Spin"
 }
 
 # search MODEL MIN_IN_SYNC CHANGES ENTRIES LOSSES [PLANTED_ERROR...]: sets `verdict` to safe, unsafe or incomplete.

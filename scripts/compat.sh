@@ -54,7 +54,7 @@ install_oslo() (
   "${apt[@]}" update && "${apt[@]}" download python3-oslo.messaging && dpkg-deb -x python3-oslo.messaging_*.deb ../oslo
 )
 
-scripts/deps.sh --quiet build test compat
+scripts/deps.sh --quiet build slow compat
 build release segue_programs
 suites=$PWD/build/compat
 mkdir -p "$suites"

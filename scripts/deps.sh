@@ -1,59 +1,104 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that are missing: scripts/deps.sh [--quiet] GROUP...
+# With --resolve, only checks that apt could install every group. That requires root.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
 . scripts/lib.sh
 
-group_build=(g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotobuf-dev
+if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
+  cat >&2 <<'END'
+dev: this system has no apt, which ./dev needs to install its dependencies. Nothing was installed.
+     Use Docker or Podman instead, in the root of the repository. To run a cluster:
+
+       docker compose -f deploy/compose.yaml up --build
+
+     To run the tests:
+
+       docker run --rm --init -v "$PWD:/src:z" -v segue-build:/src/build debian:trixie-slim /src/dev test
+END
+  exit 1
+fi
+
+# All other names are the same on Debian 12, Debian 13 and Ubuntu 24.04.
+boost=libboost-dev
+browser='chromium chromium-driver'
+profiler=linux-perf
+if is_debian_12; then
+  boost=libboost1.81-dev # the default version is too old
+elif grep -qs '^UBUNTU_CODENAME=' /etc/os-release; then
+  browser='chromium-browser chromium-chromedriver'
+  profiler=linux-tools-generic
+fi
+
+declare -A groups
+groups[build]="g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotobuf-dev
   libzmq3-dev cppzmq-dev libsqlite3-dev libyaml-cpp-dev libfmt-dev libcli11-dev
-  nlohmann-json3-dev libxxhash-dev libpcre2-dev libre2-dev libsodium-dev libboost1.81-dev libssl-dev
+  nlohmann-json3-dev libxxhash-dev libpcre2-dev libre2-dev libsodium-dev $boost libssl-dev
   prometheus-cpp-dev libcurl4-openssl-dev librabbitmq-dev libcpp-jwt-dev libjs-chart.js
-  libgtest-dev libgmock-dev librapidcheck-dev)
-group_test=(clang lld libclang-rt-14-dev llvm "$clang_format" clang-tidy shellcheck python3-pytest zsh)
-# For the HTTP API, the metrics and the console.
-group_test+=(python3-yaml python3-jsonschema openssl prometheus chromium chromium-driver python3-selenium)
-# For token logins.
-group_test+=(python3-jwt python3-cryptography)
+  libgtest-dev libgmock-dev librapidcheck-dev"
+groups[style]="git $clang_format shellcheck python3"
+groups[clang]='clang lld libclang-rt-dev llvm clang-tidy'
+
+# The default tests.
+groups[test]="${groups[style]} python3-pytest make procps curl zsh"
+# For the HTTP API, TLS and token logins.
+groups[test]+=' python3-yaml python3-jsonschema openssl python3-jwt python3-cryptography'
 # For replication.
-group_test+=(etcd-server etcd-client iproute2 nftables spin)
+groups[test]+=' etcd-server etcd-client iproute2'
 # For AMQP.
-group_test+=(python3-pika python3-celery amqp-tools amqp-specs python3-qpid-proton)
-# For MQTT.
-group_test+=(mosquitto mosquitto-clients python3-paho-mqtt libfaketime)
-# For STOMP.
-group_test+=(python3-stomp)
-# npm fetches the JavaScript clients. Debian's package would conflict with another build of Node.js.
-command -v npm >/dev/null || group_test+=(npm)
+groups[test]+=' python3-pika python3-celery amqp-tools amqp-specs python3-qpid-proton'
+# For MQTT and STOMP.
+groups[test]+=' mosquitto mosquitto-clients python3-paho-mqtt libfaketime python3-stomp'
 # For the Python client.
-group_test+=(python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel mypy mypy-protobuf)
+groups[test]+=' python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel'
+
+# All other tests.
+groups[slow]="${groups[test]} $browser python3-selenium prometheus nftables spin mypy mypy-protobuf"
+# npm fetches the JavaScript clients. Debian's package would conflict with another build of Node.js.
+command -v npm >/dev/null || groups[slow]+=' npm'
+
+groups[demo]='python3-zmq python3-protobuf'
+groups[etcd]=etcd-server
 # For the benchmarks that use peer_load, such as `./dev bench --peers`.
-group_peers=(libqpid-proton11-dev libnats-dev libhiredis-dev nats-server redis-server python3-pika iproute2 linux-perf
-  valgrind)
-# For `./dev compat`.
-group_compat=(python3-aio-pika ruby-bunny php-cli php-amqplib php-amqp php8.2-dev dpkg-dev golang-go
+groups[peers]="libqpid-proton11-dev libnats-dev libhiredis-dev nats-server redis-server python3-pika iproute2 $profiler
+  valgrind"
+groups[compat]='python3-aio-pika ruby-bunny php-cli php-amqplib php-amqp php-dev dpkg-dev golang-go
   golang-github-rabbitmq-amqp091-go-dev golang-uber-goleak-dev python3-oslo.messaging python3-oslotest
-  python3-testscenarios nagios-plugins-rabbitmq)
+  python3-testscenarios nagios-plugins-rabbitmq'
+groups[bundle]='binutils patchelf'
+groups[containers]="${groups[bundle]} podman podman-compose runc netavark aardvark-dns iptables nftables debootstrap"
+groups[package]="${groups[bundle]} dpkg-dev help2man python3"
+groups[lintian]=lintian
+groups[release]='xz-utils python3-pip python3-setuptools python3-wheel'
 
 quiet=false
-packages=()
+resolve=false
+wanted=
 for word in "$@"; do
   case $word in
     --quiet) quiet=true ;;
-    build) packages+=("${group_build[@]}") ;;
-    test) packages+=("${group_test[@]}") ;;
-    demo) packages+=(python3-zmq python3-protobuf) ;;
-    etcd) packages+=(etcd-server) ;;
-    peers) packages+=("${group_peers[@]}") ;;
-    compat) packages+=("${group_compat[@]}") ;;
-    package) packages+=(dpkg-dev help2man python3) ;;
-    lintian) packages+=(lintian) ;;
-    release) packages+=(patchelf xz-utils python3-pip python3-setuptools python3-wheel) ;;
-    *) die "unknown package group '$word'" "one of: build test demo etcd peers compat package lintian release" ;;
+    --resolve) resolve=true wanted=${groups[*]} ;;
+    *)
+      [ -n "${groups[$word]:-}" ] || die "unknown package group '$word'" "one of: ${!groups[*]}"
+      wanted+=" ${groups[$word]}"
+      ;;
   esac
 done
+mapfile -t packages < <(grep -o '[^ ]\+' <<<"$wanted" | sort -u)
 
 installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q '^install ok installed$'; }
+
+if $resolve; then
+  apt-get update -qq
+  plan=$(apt-get install --simulate --no-install-recommends "${packages[@]}") || die "$plan"
+  # apt also accepts the name of a virtual package, which would never count as installed.
+  for package in "${packages[@]}"; do
+    installed "$package" || [[ $plan == *"Inst $package "* ]] || die "apt would not install a package named $package"
+  done
+  say "all ${#packages[@]} packages resolve"
+  exit 0
+fi
 
 missing=()
 for package in "${packages[@]}"; do

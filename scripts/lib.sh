@@ -1,10 +1,19 @@
 # Functions shared by the scripts behind ./dev. Source this file from the repository root.
 # shellcheck shell=bash
 
-jobs=${SEGUE_JOBS:-$(nproc)}
+# macOS has no nproc, and must get as far as the advice in deps.sh.
+jobs=${SEGUE_JOBS:-$(nproc 2>/dev/null || echo 1)}
 # Each version formats some code differently. Debian 12, Debian 13 and Ubuntu 24.04 all have this one.
 # shellcheck disable=SC2034  # other scripts use it
 clang_format=clang-format-19
+
+# Git distrusts a checkout of another user, as in a container. Whoever runs these scripts already trusts this one.
+if [ ! -O . ] && [ -z "${GIT_CONFIG_COUNT:-}" ]; then
+  GIT_CONFIG_VALUE_0=$(pwd -P)
+  export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=safe.directory GIT_CONFIG_VALUE_0
+fi
+
+is_debian_12() { grep -qs '^12\.' /etc/debian_version; }
 
 say() { printf '==> %s\n' "$*" >&2; }
 
@@ -30,44 +39,37 @@ shell_files() {
   git ls-files -z --cached --others --exclude-standard -- '*.sh'
 }
 
-# These packages are compiled into the programs, so the dynamic linker does not list them.
-compiled_in=(cppzmq-dev libboost1.81-dev libcli11-dev libcpp-jwt-dev libjs-chart.js nlohmann-json3-dev)
-
-# copy_licenses DIRECTORY [PACKAGE...]: copies the licenses of Segue, of the compiled-in packages and of each PACKAGE.
-copy_licenses() {
-  local package
-  install -D -m 644 LICENSE "$1/segue"
-  for package in "${compiled_in[@]}" "${@:2}"; do
-    install -m 644 "/usr/share/doc/$package/copyright" "$1/$package" || return
+# show_progress LABEL PATTERN: copies its input, except the lines that match PATTERN. Every 15 seconds, prints the time
+# so far and the latest count, which is the first group in PATTERN.
+show_progress() {
+  local start=$SECONDS reported=$SECONDS count=0 line='' part status
+  while true; do
+    status=0
+    IFS= read -r -t 15 part || status=$?
+    line+=$part # a timeout can interrupt a line
+    if [ $status -eq 1 ]; then
+      printf '%s' "$line"
+      return
+    elif [ $status -eq 0 ]; then
+      if [[ $line =~ $2 ]]; then count=${BASH_REMATCH[1]:-$count}; else printf '%s\n' "$line"; fi
+      line=''
+    fi
+    if [ $((SECONDS - reported)) -ge 15 ]; then
+      reported=$SECONDS
+      say "$1: $count done after $(((SECONDS - start) / 60)) min $(((SECONDS - start) % 60)) s"
+    fi
   done
 }
 
-# Runs ninja. Without a terminal, prints only a progress line every 20 seconds and any errors, and
-# writes the full output to build/<preset>/build.log.
+# run_ninja PRESET [ARGUMENT...]: prints the progress and the compilers' messages, and writes the full output to
+# build/<preset>/build.log.
 run_ninja() {
-  local preset=$1
-  shift
-  local dir=build/$preset log=build/$preset/build.log
-  if [ -t 1 ]; then
-    NINJA_STATUS="[$preset %f/%t %es] " ninja -C "$dir" -j "$jobs" "$@"
-    return
-  fi
-  NINJA_STATUS='[%f/%t] ' ninja -C "$dir" -j "$jobs" "$@" >"$log" 2>&1 &
-  local ninja=$! waited=0 status=0
-  while kill -0 "$ninja" 2>/dev/null; do
-    sleep 1
-    waited=$((waited + 1))
-    if [ $((waited % 20)) -eq 0 ]; then
-      say "building $preset: $(grep -ao '^\[[0-9/]*\]' "$log" | tail -n 1)"
-    fi
-  done
-  wait "$ninja" || status=$?
-  if [ "$status" -ne 0 ]; then
-    # -a is needed because compiler messages can quote binary data.
-    grep -av '^\[[0-9/]*\]' "$log" | tail -n 200 >&2
-    printf 'dev: build of %s failed; the full log is %s\n' "$preset" "$log" >&2
-  fi
-  return "$status"
+  local log=build/$1/build.log
+  NINJA_STATUS='[%f/%t] ' ninja -C "build/$1" -j "$jobs" "${@:2}" 2>&1 | tee "$log" |
+    show_progress "building $1" '^\[([0-9/]+)\] |^ninja: (Entering|no work)|^-- ' >&2
+  [ "${PIPESTATUS[0]}" -ne 0 ] || return 0
+  printf 'dev: build of %s failed; the full log is %s\n' "$1" "$log" >&2
+  return 1
 }
 
 # build PRESET [TARGET...]: configures and builds while holding the build directory's lock. Compilers
@@ -99,10 +101,14 @@ is_preset() { grep -qF "\"name\": \"$1\", \"inherits\"" CMakePresets.json; }
 build_locked() {
   local preset=$1
   shift
-  local dir=build/$preset
-  if [ ! -e "$dir/build.ninja" ] || [ CMakePresets.json -nt "$dir/build.ninja" ]; then
+  local dir=build/$preset options=()
+  # The build directory remembers the option, because each change of it compiles everything again.
+  if [ -n "${SEGUE_WERROR:-}" ] && ! grep -qsx "SEGUE_WERROR:BOOL=$SEGUE_WERROR" "$dir/CMakeCache.txt"; then
+    options=("-DSEGUE_WERROR=$SEGUE_WERROR")
+  fi
+  if [ ${#options[@]} -gt 0 ] || [ ! -e "$dir/build.ninja" ] || [ CMakePresets.json -nt "$dir/build.ninja" ]; then
     say "configuring $preset"
-    if ! cmake --preset "$preset" >"$dir/configure.log" 2>&1; then
+    if ! cmake --preset "$preset" "${options[@]}" >"$dir/configure.log" 2>&1; then
       cat "$dir/configure.log" >&2
       return 1
     fi

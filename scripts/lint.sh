@@ -34,7 +34,7 @@ for file in "${files[@]}"; do
   [ -f "$file" ] || usage_error "lint: no such file: '$file'"
 done
 
-scripts/deps.sh --quiet test
+scripts/deps.sh --quiet style
 failed=0
 
 cpp_files | xargs -0 -r -P "$jobs" -n 50 "$clang_format" --dry-run --Werror || {
@@ -47,7 +47,7 @@ cpp_files | xargs -0 -r scripts/check_statements.py || failed=1
 scripts/check_links.py || failed=1
 
 if ! $style_only; then
-  scripts/deps.sh --quiet build
+  scripts/deps.sh --quiet build clang
   build release segue_proto
   if [ ${#files[@]} -eq 0 ]; then
     # Check each folder as one translation unit, so that library headers are parsed only once. Clang's

@@ -5,7 +5,9 @@
 # Dockerfile's FROM uses.
 # shellcheck shell=bash
 
-readonly base_image=docker.io/library/debian:bookworm-slim
+# shellcheck source=scripts/bundle.sh
+. scripts/bundle.sh
+
 work=$(mktemp -d)
 
 fail() { printf 'FAILED: %s\n' "$*" >&2; exit 1; }
@@ -13,7 +15,7 @@ fail() { printf 'FAILED: %s\n' "$*" >&2; exit 1; }
 # quietly COMMAND...: runs the command, and prints its output only if it fails.
 quietly() { "$@" >"$work/quiet.log" 2>&1 || { tail -n 40 "$work/quiet.log" >&2; fail "$*"; }; }
 
-# Installs podman and creates the base image, if they are missing.
+# Installs podman and creates the base image of deploy/Dockerfile, if they are missing.
 prepare_podman() {
   [ "$(id -u)" -eq 0 ] || fail "this command runs containers as root; run it with sudo"
   # These settings let podman run on hosts without systemd or journald.
@@ -29,25 +31,20 @@ events_logger = "file"
 CONF
     export CONTAINERS_CONF=$work/containers.conf
   fi
+  scripts/deps.sh --quiet containers
+  prepare_base_image trixie
+}
 
-  local program packages=()
-  for program in podman podman-compose runc debootstrap iptables; do
-    command -v "$program" >/dev/null || packages+=("$program")
-  done
-  for program in netavark aardvark-dns; do
-    [ -x "/usr/lib/podman/$program" ] || packages+=("$program")
-  done
-  if [ ${#packages[@]} -gt 0 ]; then
-    say "installing ${packages[*]}"
-    apt-get update -q >/dev/null 2>&1 || true
-    DEBIAN_FRONTEND=noninteractive quietly apt-get install -y -q --no-install-recommends "${packages[@]}"
-  fi
+# base_image RELEASE: prints the name of the image of a Debian release, such as trixie.
+base_image() { echo "docker.io/library/debian:$1-slim"; }
 
-  podman image exists "$base_image" && return
-  say "creating the base image with debootstrap"
-  quietly debootstrap --variant=minbase bookworm "$work/base"
+# prepare_base_image RELEASE: creates that image, if it is missing.
+prepare_base_image() {
+  podman image exists "$(base_image "$1")" && return
+  say "creating the base image of $1 with debootstrap"
+  quietly debootstrap --variant=minbase "$1" "$work/base"
   rm -f "$work"/base/{etc/{hostname,resolv.conf},var/cache/apt/archives/*.deb,var/log/bootstrap.log}
-  tar -C "$work/base" -c . | podman import - "$base_image" >/dev/null
+  tar -C "$work/base" -c . | podman import - "$(base_image "$1")" >/dev/null
   rm -rf "$work/base"
 }
 
@@ -62,7 +59,6 @@ podman_build() {
 # assemble_image DIRECTORY OPTION...: builds deploy/Dockerfile with the programs in DIRECTORY, which replace the
 # stage that compiles them. Passes the options to `podman build`.
 assemble_image() {
-  install -D -t "$work/stage/out" --strip "$1"/{segue,segue-node,segue-router,segue-server}
-  copy_licenses "$work/stage/licenses"
+  stage_image "$1" "$work/stage/out"
   podman_build --build-context "build=$work/stage" "${@:2}" -f deploy/Dockerfile .
 }

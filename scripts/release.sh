@@ -12,7 +12,12 @@ umask 022
 readonly bin=build/optimized/bin dist=$PWD/build/dist
 readonly programs=(segue segue-node segue-router segue-server)
 # shellcheck disable=SC2016  # these are fields of dpkg-query
-readonly package_fields='${Package} ${Version} ${Architecture}\n'
+readonly package_fields='${Package} ${Version} ${Architecture}'
+# The tarball runs on this version of glibc, which RHEL 9 and Amazon Linux 2023 have.
+readonly oldest_glibc=2.34
+# Debian's libstdc++ and libgcc_s need a later glibc, so the tarball has conda-forge's builds of them.
+readonly runtime_version=16.2.0 runtime_build=7
+readonly runtime=$PWD/build/gcc-runtime-$runtime_version-$runtime_build
 
 # archive FILE DIRECTORY: packs a directory of $work, without this machine's owners and times.
 archive() {
@@ -27,33 +32,42 @@ split_programs() {
     id=$(readelf --notes "$bin/$program" | sed -n 's/.*Build ID: //p')
     mkdir -p "$work/.build-id/${id:0:2}"
     objcopy --only-keep-debug "$bin/$program" "$work/.build-id/${id:0:2}/${id:2}.debug"
-    install -D -t "$work/stripped/out" --strip "$bin/$program"
   done
   archive "$name-debug.tar.xz" .build-id
 }
 
+fetch_runtime() {
+  [ ! -e "$runtime/lib/libstdc++.so.6" ] || return 0
+  command -v micromamba >/dev/null || die "a release needs micromamba on PATH" "it fetches libstdc++ from conda-forge"
+  quietly micromamba create --yes --prefix "$runtime" --channel conda-forge \
+    {libstdcxx,libgcc}"=$runtime_version=*_$runtime_build"
+}
+
+# Prints the paths of the libraries that the tarball takes from this machine.
+list_tarball_libraries() { linked_libraries $bin | grep -Ev '/lib(c|m|resolv|stdc\+\+|gcc_s)\.so|/ld-linux'; }
+
+# check_glibc FILE...: fails if a file needs a later version than $oldest_glibc.
+check_glibc() {
+  local file needed
+  for file in "$@"; do
+    needed=$(objdump -p "$file" | sed -n '/^Version References/,$s/.* GLIBC_//p' | sort -V | tail -n 1)
+    printf '%s\n' "$needed" $oldest_glibc | sort -V --check=quiet ||
+      die "${file##*/} needs glibc $needed, but the tarball must run on $oldest_glibc"
+  done
+}
+
 # Bundles every library except the C library, with its license.
 make_tarball() {
-  local root=$work/$name library package bundled
-  install -D -t "$root/bin" "$work/stripped/out"/*
-  install -D -t "$root" -m 644 LICENSE deploy/cluster.example.yaml
-  scripts/manuals.sh $bin "$root/share"
-  scripts/documents.py "$root/share/doc/segue"
-  printf '%s\n' "${compiled_in[@]}" >"$work/bundled"
-  ldd "$root"/bin/* | awk '$2 == "=>" { print $3 }' | sort -u | while read -r library; do
-    # dpkg knows the file under either /lib or /usr/lib.
-    package=$(dpkg-query --search "*$(realpath "$library" | sed 's|^/usr||')" | sed -n '1s/:.*//p')
-    [ "$package" != libc6 ] || continue
-    install -D -t "$root/lib" -m 644 "$library"
-    echo "$package" >>"$work/bundled"
-  done
-  mapfile -t bundled <"$work/bundled"
-  copy_licenses "$root/share/licenses" "${bundled[@]}"
+  local root=$work/$name
+  list_tarball_libraries | bundle_programs $bin "$root" "$root/share/licenses"
+  install -t "$root/lib/segue" -m 644 --strip "$runtime"/lib/{libstdc++.so.6,libgcc_s.so.1}
+  cp -r "$runtime/share/licenses/libstdc++" "$root/share/licenses"
   # The packages' files refer to these texts.
   cp -r /usr/share/common-licenses "$root/share/licenses"
-  # Unlike RUNPATH, RPATH also applies to the libraries' own dependencies.
-  # shellcheck disable=SC2016  # the dynamic linker expands this
-  patchelf --force-rpath --set-rpath '$ORIGIN/../lib' "$root"/bin/*
+  check_glibc "$root"/bin/* "$root"/lib/segue/*
+  install -t "$root" -m 644 LICENSE deploy/cluster.example.yaml
+  scripts/manuals.sh $bin "$root/share"
+  scripts/documents.py "$root/share/doc/segue"
   archive "$name.tar.gz" "$name"
 }
 
@@ -73,17 +87,27 @@ make_chart() {
   archive "segue-$version.tgz" segue
 }
 
+# Prints a line for bill_of_materials.py about each installed package that is named on the standard input.
+describe_packages() { xargs dpkg-query --show --showformat "bookworm $package_fields\n"; }
+
 make_bill_of_materials() {
-  sort -u "$work/bundled" | xargs dpkg-query --show --showformat "$package_fields" >"$work/tarball.list"
-  dpkg-query --show --showformat "$package_fields" "${compiled_in[@]}" >"$work/programs.list"
-  podman run --rm --network none "localhost/segue:$version" dpkg-query --show --showformat "$package_fields" \
-    >"$work/image.list"
-  scripts/bill_of_materials.py "$version" "$commit" programs="$work/programs.list" tarball="$work/tarball.list" \
-    image="$work/image.list" >"$dist/$name.cdx.json"
+  compiled_in_packages | describe_packages >"$work/programs.list"
+  list_private_libraries $bin | owning_packages | describe_packages >"$work/packages.list"
+  {
+    cat "$work/programs.list"
+    list_tarball_libraries | owning_packages | describe_packages
+    basename -s .json "$runtime"/conda-meta/{libstdcxx,libgcc}-*.json | sed 's/-/ /g; s/^/conda-forge /'
+  } >"$work/tarball.list"
+  podman run --rm --network none "localhost/segue:$version" \
+    dpkg-query --show --showformat "trixie $package_fields\n" | cat - "$work/packages.list" >"$work/image.list"
+  scripts/bill_of_materials.py "$version" "$commit" programs="$work/programs.list" packages="$work/packages.list" \
+    tarball="$work/tarball.list" image="$work/image.list" >"$dist/$name.cdx.json"
 }
 
+is_debian_12 || die "a release must be built on Debian 12" "programs from a later system do not start on earlier ones"
 [ -z "$(git status --porcelain)" ] || die "the checkout has uncommitted changes" "commit or stash them first"
 scripts/deps.sh --quiet build package release
+fetch_runtime
 prepare_podman
 build release segue_client segue_embedded_queue
 scripts/optimize.sh

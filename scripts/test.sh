@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the test phases and prints how long each step took. See usage() below.
-# shellcheck disable=SC2317  # the phase functions are called by name
+# shellcheck disable=SC2317,SC2329  # the phase functions are called by name
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
@@ -12,13 +12,15 @@ Usage: ./dev test [OPTION...] [PHASE...]
 
 Default phases:
   style       check formatting, include layering, links and shell scripts
-  model       check the Spin models of replication within small bounds
-  release     run every test in the release build
+  release     run the tests that are not marked as slow, in the release build
 
-Additional phases of .ci/run:
+Additional phases of .ci/run, which needs root:
+  model       check the Spin models of replication within small bounds
+  slow        run the tests that are marked as slow, among them all that need root, a browser, npm or Prometheus
   asan-smoke  run selected tests under AddressSanitizer and UndefinedBehaviorSanitizer, among them the tests of
               AMQP 0-9-1, AMQP 1.0, MQTT and STOMP against a segue-server with these sanitizers
-  containers  put the release build into the container image, and test it alone and in the compose topology
+  containers  put the release build into the container image, and test it alone and in the compose topology;
+              also install the Debian packages on Debian 13
 
 Phases that the workflow runs beside .ci/run:
   fuzz-smoke  run each fuzz target on its corpus, then on new inputs for 5 seconds
@@ -47,13 +49,15 @@ Other phases:
   kubernetes  install the Helm chart in a one-machine Kubernetes cluster; `artifacts` does so with the release's chart
 
 Options:
-  --only REGEX      run only the tests or fuzz targets whose names match, for example 'storage/Wal' or 'fuzz/mqtt'
+  --only REGEX      run only the tests or fuzz targets whose names match, for example 'storage/Wal' or 'fuzz/mqtt';
+                    the phase release then also runs the slow tests that match
   --fuzz-seconds N  time per target in the fuzz phase (default 60)
   --minutes N       length of the endurance phase (default 120)
-  --no-skips        fail if a release test is skipped, for example because it needs root
+  --no-skips        fail if a test of the release build is skipped, for example because it needs root
   --fail-fast       stop after the first failed phase
 
 Exits with 0 if every phase passed, and 1 otherwise. SEGUE_JOBS sets the number of parallel jobs.
+SEGUE_WERROR=ON or OFF sets whether compiler warnings stop the build.
 END
 }
 
@@ -63,6 +67,8 @@ minutes=120
 no_skips=false
 fail_fast=false
 summary=
+# Many tests mostly wait for other processes, so several share a core. Phases override this.
+tests_per_core=2
 
 # step NAME COMMAND...: runs the command and adds its result and duration to the summary.
 step() {
@@ -79,10 +85,9 @@ step() {
 run_ctest() {
   local dir=build/$1 status=0
   shift
-  # Many tests mostly wait for other processes, so run two per core.
-  ctest --test-dir "$dir" --output-on-failure -j $((jobs * 2)) --timeout 600 --no-tests=error \
+  ctest --test-dir "$dir" --output-on-failure -j $((jobs * tests_per_core)) --timeout 600 --no-tests=error \
     "$@" ${only:+-R "$only"} 2>&1 | tee "$dir/ctest.log" |
-    sed -uE '/^ *Start +[0-9]+:/d; /^ *[0-9]+00\//b; / Test .* Passed /d' || status=$?
+    show_progress tests '^ *([0-9]+/[0-9]+) Test .* Passed |^ *Start +[0-9]+:' || status=$?
   echo 'Slowest tests:'
   awk '$3 ~ /^#/ && $NF == "sec" { printf "%8.1f s  %s\n", $(NF - 1), $4 }' "$dir/ctest.log" |
     sort -rn | sed -n 1,15p
@@ -112,15 +117,15 @@ run_sanitized() {
   return "$status"
 }
 
-# run_release [CTEST_OPTION...]: like run_ctest, and also checks for skips and lost crash coverage.
+# run_release MIN_SITES MIN_IMAGES [CTEST_OPTION...]: like run_ctest, and also checks for skips and lost crash coverage.
 run_release() {
-  run_ctest release "$@" || return 1
+  run_ctest release "${@:3}" || return 1
   if $no_skips && grep -q '\*\*\*Skipped' build/release/ctest.log; then
     say 'some tests were skipped, and --no-skips is set'
     return 1
   fi
   [ -z "$only" ] || return 0
-  awk -v min_sites=2000 -v min_images=20000 '
+  awk -v min_sites="$1" -v min_images="$2" '
     /^crash sites: / { sites += $3; images += $NF }
     END {
       printf "Simulated power failures: %d crash sites (minimum %d), ", sites, min_sites
@@ -166,7 +171,8 @@ phase_kubernetes() { step kubernetes tests/deploy/kubernetes-test.sh; }
 # Compiling inside the image is slow, so this phase reuses the release build. The compose-ha phase does compile there.
 phase_containers() {
   step 'build programs' build release segue_programs &&
-    SEGUE_BIN=build/release/bin step containers tests/deploy/containers-test.sh
+    SEGUE_BIN=build/release/bin step containers tests/deploy/containers-test.sh &&
+    step 'Debian 13' tests/deploy/debian-13-test.sh build/release/bin
 }
 
 phase_package() {
@@ -179,15 +185,26 @@ phase_cluster() {
     step cluster tests/deploy/cluster-test.sh build/release/bin
 }
 
+# The minimums of the phases release and slow add up to those of the phase crash.
 phase_release() {
-  step 'build programs' build release segue_programs &&
-    step 'build tests' build release &&
-    step 'release tests' run_release
+  local selection=(-LE slow)
+  step build build release || return 1
+  if [ -n "$only" ]; then
+    selection=()
+    if [[ $(ctest --test-dir build/release -N -L slow -R "$only") != *'Total Tests: 0'* ]]; then
+      scripts/deps.sh --quiet slow || return 1
+    fi
+  fi
+  tests_per_core=3 step tests run_release 1000 4000 "${selection[@]}"
+}
+
+phase_slow() {
+  step build build release && tests_per_core=4 step 'slow tests' run_release 1000 16000 -L slow
 }
 
 phase_crash() {
   step 'build release' build release &&
-    SEGUE_SOAK=1 SEGUE_CRASH_ROUNDS=200 step 'long crash tests' run_release -R '^storage/|Crash|Property'
+    SEGUE_SOAK=1 SEGUE_CRASH_ROUNDS=200 step 'long crash tests' run_release 2000 20000 -R '^storage/|Crash|Property'
 }
 
 phase_simulation() {
@@ -307,9 +324,21 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
-[ ${#phases[@]} -gt 0 ] || phases=(style model release)
+advice=
+if [ ${#phases[@]} -eq 0 ]; then
+  phases=(style release)
+  advice='To run all tests, including the slow ones: sudo .ci/run'
+fi
 
-step packages scripts/deps.sh --quiet build test
+groups=(build test)
+for phase in "${phases[@]}"; do
+  case $phase in
+    style | release) ;;
+    asan* | fuzz* | separate) groups+=(slow clang) ;;
+    *) groups+=(slow) ;;
+  esac
+done
+step packages scripts/deps.sh --quiet "${groups[@]}"
 result=passed
 for phase in "${phases[@]}"; do
   # `set -e` does not apply inside this call, so each phase returns its failure explicitly.
@@ -318,7 +347,7 @@ for phase in "${phases[@]}"; do
   if $fail_fast; then break; fi
 done
 
-ccache --show-stats
 printf '\n%-20s %-8s %8s%s\n' step result seconds "$summary"
 printf '%-20s %-8s %8d\n' total "$result" "$SECONDS"
+[ -z "$advice" ] || printf '\n%s\n' "$advice"
 [ "$result" = passed ]

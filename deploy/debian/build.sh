@@ -5,8 +5,8 @@ set -euo pipefail
 bin=$(realpath "$1")
 output=$(realpath "$2")
 cd "$(dirname "$0")/../.."
-# shellcheck source=scripts/lib.sh
-. scripts/lib.sh
+# shellcheck source=scripts/bundle.sh
+. scripts/bundle.sh
 # shellcheck source=deploy/debian/lib.sh
 . deploy/debian/lib.sh
 root=$stage/debian/segue
@@ -14,11 +14,12 @@ cli=$stage/debian/segue-cli
 # The messages of the segue command refer to these documents.
 documents=$cli/usr/share/doc/segue
 
-copy_licenses "$documents/licenses"
+# The servers use the private libraries of segue-cli, on whose exact version they depend.
+list_private_libraries "$bin" | bundle_programs "$bin" "$cli/usr" "$documents/licenses"
+mkdir -p "$root/usr/bin"
+mv "$cli"/usr/bin/segue-* "$root/usr/bin"
 scripts/documents.py "$documents"
 cd deploy/debian
-install -D -t "$cli/usr/bin" --strip "$bin/segue"
-install -D -t "$root/usr/bin" --strip "$bin"/segue-{node,router,server}
 ../../scripts/manuals.sh "$bin" "$cli/usr/share"
 mkdir -p "$root/usr/share/man/man1"
 mv "$cli"/usr/share/man/man1/segue-{node,router,server}.1.gz "$root/usr/share/man/man1"
@@ -37,8 +38,10 @@ install -D -t "$root/DEBIAN" preinst postinst prerm postrm
 echo /etc/segue/cluster.yaml >"$root/DEBIAN/conffiles"
 
 cd "$stage"
+mkdir "$cli/DEBIAN" # dpkg-shlibdeps finds the root of a package by this directory
+# Without this file, the packages would also depend on the system's copies of the private libraries.
+basename -a "$cli"/usr/lib/segue/* | sed 's/\.so\./ /; s/$/ segue-cli/' >debian/shlibs.local
 for name in segue-cli segue; do
-  mkdir -p "debian/$name/DEBIAN" # dpkg-shlibdeps finds the root of a package by this directory
-  dpkg-shlibdeps "debian/$name"/usr/bin/*
+  dpkg-shlibdeps -xsegue-cli "debian/$name"/usr/bin/* "$cli"/usr/lib/segue/*
   make_package $name "$("$bin/segue-node" --version | cut -d ' ' -f 2)" "$output"
 done

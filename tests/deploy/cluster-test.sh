@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the commands of docs/how-to/set-up-a-cluster.md, and those that restore such a cluster, exactly as the pages
-# show them. The machines are Debian 12 containers with systemd and sshd. Called by `./dev test cluster`.
+# show them. The machines are Debian containers with systemd and sshd. Called by `./dev test cluster`.
 # With SEGUE_KEEP_MACHINES=1, a failed run leaves its containers running.
 # Usage: tests/deploy/cluster-test.sh BIN_DIR [PART...], where the parts are new, convert and disaster.
 set -euo pipefail

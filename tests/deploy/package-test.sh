@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the Debian packages in a fresh Debian 12 container that runs systemd, and follows
+# Installs the Debian packages in a fresh Debian container that runs systemd, and follows
 # docs/how-to/run-one-process.md. Called by `./dev test package` with the programs' directory.
 set -euo pipefail
 bin=$(realpath "${1:?usage: tests/deploy/package-test.sh BIN_DIR}")

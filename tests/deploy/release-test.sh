@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Installs and runs each file in build/dist on a fresh Debian 12. Called by `./dev test artifacts`.
+# Installs and runs each file in build/dist on a fresh Debian 12, the packages also on Debian 13, and the tarball also
+# on glibc 2.34. Called by `./dev test artifacts`.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # shellcheck source=tests/deploy/test-lib.sh
@@ -25,14 +26,27 @@ require_conda_programs actionlint actionlint actionlint
 quietly actionlint .github/workflows/*.yml
 
 say "the tarball"
-expect_output from-the-cli on "$base_image" "$unpack; [ ! -e /opt/lib/libm.so.6 ]; $round_trip"
+expect_output from-the-cli on "$(base_image trixie)" "$unpack; [ ! -e /opt/lib/segue/libm.so.6 ]; $round_trip"
+
+say "the tarball, in an image that has only glibc 2.34"
+platform=linux-$(uname -m | sed s/x86_//)
+quietly micromamba create --yes --prefix "$work/glibc" --channel conda-forge "sysroot_$platform=2.34"
+install -D -t "$work/old/lib64" "$work"/glibc/*-conda-linux-gnu/sysroot/lib64/{ld-linux*,lib{c,m,resolv,pthread}.so.*}
+mkdir "$work/old/usr"
+ln -s lib64 "$work/old/lib"
+tar -C "$work/old/usr" --strip-components=1 -xf "$dist/segue-$version-linux-$(dpkg --print-architecture).tar.gz"
+tar -C "$work/old" -c . | quietly podman import - localhost/segue-test-glibc
+expect_output 'version 2\.34' podman run --rm --network none localhost/segue-test-glibc /lib64/libc.so.6
+expect_messages_survive_kill localhost/segue-test-glibc
 
 say "the Debian packages, their manuals and the debug symbols"
 mkdir -p "$work/context"
 cp "$dist"/segue*.deb "$work/context"
-derive_image localhost/segue-test-deb 'COPY segue*.deb /' 'RUN rm -f /etc/dpkg/dpkg.cfg.d/docker' \
-  "$(apt_install '/segue*.deb' man-db gdb xz-utils)"
-expect_output from-the-cli on localhost/segue-test-deb "$round_trip"
+for release in trixie bookworm; do
+  SEGUE_TEST_DEBIAN=$release derive_image localhost/segue-test-deb 'COPY segue*.deb /' \
+    'RUN rm -f /etc/dpkg/dpkg.cfg.d/docker' "$(apt_install '/segue*.deb' man-db gdb xz-utils)"
+  expect_output from-the-cli on localhost/segue-test-deb "$round_trip"
+done
 expect_output '--password-file' on localhost/segue-test-deb 'man segue-queue-declare'
 expect_output 'complete .*segue' on localhost/segue-test-deb \
   '. /usr/share/bash-completion/completions/segue; complete -p segue'
@@ -65,4 +79,5 @@ SEGUE_TEST_CHART=$dist/segue-$version.tgz tests/deploy/kubernetes-test.sh
 
 say "the bill of materials"
 expect_output 'pkg:deb/debian/libzmq5@' /usr/bin/python3 -m json.tool "$dist"/*.cdx.json
+expect_output 'pkg:conda/libstdcxx@' cat "$dist"/*.cdx.json
 say "release: all checks passed"

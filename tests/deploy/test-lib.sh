@@ -43,6 +43,22 @@ expect_amqp_round_trip() {
   quietly "$@" amqp-delete-queue "${amqp[@]}" --queue over-amqp
 }
 
+# expect_messages_survive_kill IMAGE: publishes to the image's segue-server, kills it, restarts it, and compares the
+# messages. The image needs no shell.
+expect_messages_survive_kill() (
+  say "checking that confirmed messages survive kill -9"
+  broker=$(podman run --detach --network none "$1" segue-server)
+  trap '[ $? -eq 0 ] || podman logs --tail 20 "$broker" >&2; podman rm --force --time 0 "$broker" >/dev/null' EXIT
+  seq 1000 >"$work/sent"
+  quietly podman exec "$broker" segue queue declare orders --timeout 60s
+  quietly podman exec -i "$broker" segue publish --queue orders --lines --confirm <"$work/sent"
+  quietly podman kill --signal KILL "$broker"
+  [ "$(podman wait "$broker")" = 137 ] || fail "the broker was not killed"
+  quietly podman start "$broker"
+  timeout 120 podman exec "$broker" segue consume orders --count 1000 --timeout 60s </dev/null | cmp - "$work/sent" ||
+    fail "the messages differ after the restart"
+)
+
 # require_conda_programs NAME PROGRAMS PACKAGE...: installs the packages from conda-forge in build/NAME, unless all
 # of the space-separated PROGRAMS are on PATH.
 require_conda_programs() {
@@ -79,9 +95,14 @@ dependencies() {
     sed 's/segue-cli ([^)]*), //' | paste -sd ,
 }
 
-# derive_image NAME INSTRUCTION...: builds an image from the base image and some Dockerfile instructions.
+# derive_image NAME INSTRUCTION...: builds an image from Debian and some Dockerfile instructions. SEGUE_TEST_DEBIAN
+# selects the release, bookworm or trixie. The default is this machine's.
 derive_image() {
+  local release=trixie
+  if is_debian_12; then release=bookworm; fi
+  release=${SEGUE_TEST_DEBIAN:-$release}
+  prepare_base_image "$release"
   mkdir -p "$work/context"
-  printf '%s\n' "FROM $base_image" "${@:2}" >"$work/context/Dockerfile"
+  printf '%s\n' "FROM $(base_image "$release")" "${@:2}" >"$work/context/Dockerfile"
   podman_build -t "$1" "$work/context"
 }
