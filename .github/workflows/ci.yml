@@ -11,17 +11,21 @@ concurrency:
 
 jobs:
   ci:
-    name: ${{ matrix.name }}
+    name: ${{ matrix.name }} (Debian ${{ matrix.debian }}, ${{ matrix.arch }})
     strategy:
       fail-fast: false
       matrix:
         include:
-          - {name: tests, command: .ci/run}
-          - {name: fuzz, command: ./dev test fuzz-smoke}
-          - {name: tsan, command: ./dev test tsan-smoke}
-    runs-on: ubuntu-24.04
+          - {name: tests, debian: 12, arch: amd64, command: .ci/run}
+          - {name: tests, debian: 12, arch: arm64, command: .ci/run}
+          - {name: default-tests, debian: 13, arch: amd64, command: SEGUE_WERROR=ON ./dev test}
+          - {name: fuzz, debian: 12, arch: amd64, command: ./dev test fuzz-smoke}
+          - {name: tsan, debian: 12, arch: amd64, command: ./dev test tsan-smoke}
+    runs-on: ${{ matrix.arch == 'arm64' && 'ubuntu-24.04-arm' || 'ubuntu-24.04' }}
+    # ARM64 has been checked only under emulation, so its failure must not block the x86 release.
+    continue-on-error: ${{ matrix.arch == 'arm64' }}
     container:
-      image: debian:12
+      image: debian:${{ matrix.debian }}
       # The tests run Podman and create network namespaces. They also need a process 1 that reaps orphans.
       options: --privileged --init --shm-size 2g
       # Podman's overlay storage does not work on the container's own overlay file system.
@@ -55,8 +59,8 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: /ccache
-          key: ccache-${{ matrix.name }}-${{ github.sha }}
-          restore-keys: ccache-${{ matrix.name }}-
+          key: ccache-${{ matrix.name }}-${{ matrix.arch }}-${{ github.sha }}
+          restore-keys: ccache-${{ matrix.name }}-${{ matrix.arch }}-
 
       # With cgroup v2, a group that has processes cannot give Podman's containers a memory limit.
       - name: Delegate the cgroup controllers
@@ -72,7 +76,7 @@ jobs:
         if: matrix.name == 'tests'
         run: |
           apt-get install -y -q --no-install-recommends podman runc netavark aardvark-dns iptables
-          podman --events-backend file pull docker.io/library/debian:bookworm-slim
+          podman --events-backend file pull docker.io/library/debian:trixie-slim
 
       # Debian has no package of Helm, which the chart's tests need.
       - uses: azure/setup-helm@v4
@@ -82,6 +86,12 @@ jobs:
 
       - run: ${{ matrix.command }}
 
+      # The tarball takes libstdc++ from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.name == 'tests' && startsWith(github.ref, 'refs/tags/v')
+        with:
+          init-shell: none
+
       - name: Build the release
         if: matrix.name == 'tests' && startsWith(github.ref, 'refs/tags/v')
         run: ./dev release
@@ -89,6 +99,6 @@ jobs:
       - uses: actions/upload-artifact@v4
         if: matrix.name == 'tests' && startsWith(github.ref, 'refs/tags/v')
         with:
-          name: segue-${{ github.ref_name }}
+          name: segue-${{ github.ref_name }}-${{ matrix.arch }}
           path: build/dist
           if-no-files-found: error
