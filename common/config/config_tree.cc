@@ -195,8 +195,10 @@ std::optional<ConfigNode> parse_config_tree(std::string_view text, ConfigProblem
   } catch (const Refusal& refusal) {
     problems.add(refusal.position, refusal.text);
   } catch (const YAML::Exception& error) {
+    // After a colon, the library quotes the input, which may be a password.
+    const std::string reason = error.msg.substr(0, error.msg.find(": "));
     problems.add(position_of(error.mark),
-                 "YAML syntax: " + error.msg + tab_hint(text, error.mark.line));
+                 "YAML syntax: " + reason + tab_hint(text, error.mark.line));
   } catch (const std::exception& error) {
     problems.add({}, std::string("YAML cannot be read: ") + error.what());
   }
