@@ -41,7 +41,7 @@ groups[style]="git $clang_format shellcheck python3"
 groups[clang]='clang lld libclang-rt-dev llvm clang-tidy'
 
 # The default tests.
-groups[test]="${groups[style]} python3-pytest make procps curl zsh"
+groups[test]="${groups[style]} python3-pytest make procps curl zsh help2man"
 # For the HTTP API, TLS and token logins.
 groups[test]+=' python3-yaml python3-jsonschema openssl python3-jwt python3-cryptography'
 # For replication.

@@ -1,6 +1,7 @@
 # The C++ tests that are marked as slow, as patterns of --gtest_filter. slow_NAME applies to segue_NAME_tests. All other
 # tests are in the default set. See "Default and slow tests" in README.md.
 set(slow_cluster
+  Backup.OnlineBackupHasEveryConfirmedMessageWithoutGaps
   BenchInterrupt.StopsWhileWaitingForConfirms
   FullDisk.*  # needs root
   LostCatalog.*
@@ -10,14 +11,16 @@ set(slow_cluster
   SlowClients*
   SlowLinks.*
   VanishingSessions.*)
-set(slow_conformance */WrongModel.* Conformance.VirtualHostsAreIsolated)
+set(slow_conformance */WrongModel.* Conformance.RandomProgramsMatchTheModel Conformance.VirtualHostsAreIsolated)
 set(slow_guide Guide.TutorialOutputMatchesThePage)
 set(slow_node MemoryDataCenterProperty.KeepsGuarantees* MessageGroupsProperty.GroupsAreExclusive*)
 set(slow_semantics *.Line28ArriveExactlyOnceAcrossNodeCrashes *.Line31BackoffSurvivesANodeKill)
 set(slow_simulation
   */CrashAtEachStep.OfAMove/*
   */SlowNode.*
+  CatchUpScenario.*
   MqttSimulation.Qos2IsExactlyOnceAndInOrder
+  Scenario.01_*
   Scenario.14_*
   Scenario.16_*
   Scenario.18_*
@@ -26,6 +29,7 @@ set(slow_simulation
 set(slow_storage
   */SegmentedQueueCrash.*/Interval
   */SegmentedQueueCrash.*/None
+  *.SurvivesNoSpaceAt*
   SegmentGcCrash.LosesNothingOnPowerLossInALongRun
   WalRecovery.AfterAKillABitFlip*)
 

@@ -13,7 +13,7 @@ from cluster_helpers import heal
 from queue_helpers import FAULTS, interrupt, status
 from small_disks import on_disks  # noqa: F401 (a fixture)
 
-pytestmark = pytest.mark.separate_processes
+pytestmark = [pytest.mark.slow, pytest.mark.separate_processes]
 
 OFFSET_SPEC = Symbol("rabbitmq:stream-offset-spec")
 
@@ -162,7 +162,6 @@ def test_a_publish_that_times_out_is_rejected_or_ends_its_presettled_link(make_c
     eventually(lambda: sender.send(message("stored")) == ACCEPTED)
 
 
-@pytest.mark.slow  # needs root
 def test_a_full_disk_rejects_messages_and_can_be_emptied_on_the_same_session(on_disks, open_session):  # noqa: F811
     cluster = on_disks(60, settings={"timeouts": {"shard_unavailable_timeout": "2s"}})
     queue, session = declare(cluster), open_session(cluster)

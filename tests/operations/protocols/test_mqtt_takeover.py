@@ -15,7 +15,7 @@ from mqtt_fixtures import payloads
 from mqtt_routers import connect, connection_count, keep, name, queue_of, resume, retained, send  # noqa: F401
 from queue_helpers import status
 
-pytestmark = pytest.mark.separate_processes
+pytestmark = [pytest.mark.slow, pytest.mark.separate_processes]
 
 
 @pytest.fixture(scope="module")
