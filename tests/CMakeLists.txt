@@ -70,12 +70,12 @@ target_compile_definitions(segue_guide_tests PRIVATE SEGUE_CXX="${CMAKE_CXX_COMP
 
 # segue_pytest(NAME ARGUMENTS argument... [LABELS label...] [ENVIRONMENT NAME=value...])
 #
-# Adds a CTest test that runs pytest. It counts as skipped if the arguments select nothing.
+# Adds a CTest test that runs pytest.
 function(segue_pytest name)
   cmake_parse_arguments(arg "" "" "ARGUMENTS;LABELS;ENVIRONMENT" ${ARGN})
   list(APPEND arg_ENVIRONMENT SEGUE_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY} PYTHONDONTWRITEBYTECODE=1)
   add_test(NAME ${name} COMMAND /usr/bin/python3 -m pytest -q -rfEs -p no:cacheprovider ${arg_ARGUMENTS})
-  set_tests_properties(${name} PROPERTIES ENVIRONMENT "${arg_ENVIRONMENT}" LABELS "${arg_LABELS}" SKIP_RETURN_CODE 5)
+  set_tests_properties(${name} PROPERTIES ENVIRONMENT "${arg_ENVIRONMENT}" LABELS "${arg_LABELS}")
 endfunction()
 
 # segue_pytest_file(NAME FILE)
@@ -112,13 +112,14 @@ endforeach()
 # segue_repeat_against_server(PREFIX PATTERN MARKERS)
 #
 # Adds the slow test PREFIX/protocols/NAME for each file operations/protocols/NAME.py that matches PATTERN. It runs the
-# tests that the expression MARKERS selects against segue-server.
+# tests that the expression MARKERS selects against segue-server, and counts as skipped if there are none.
 function(segue_repeat_against_server prefix pattern markers)
   file(GLOB files CONFIGURE_DEPENDS operations/protocols/${pattern})
   foreach(file ${files})
     get_filename_component(name ${file} NAME_WE)
     segue_pytest(${prefix}/protocols/${name} ARGUMENTS ${file} -m ${markers} LABELS slow
       ENVIRONMENT SEGUE_TEST_SINGLE_PROCESS=1)
+    set_tests_properties(${prefix}/protocols/${name} PROPERTIES SKIP_RETURN_CODE 5)
   endforeach()
 endfunction()
 

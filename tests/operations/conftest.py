@@ -24,6 +24,10 @@ def make_cluster(tmp_path):
     clusters = []
 
     def make(start=True, kind=DEFAULT_KIND, **options):
+        if not options.get("production_defaults"):
+            # With the default backoff, each restart of a process would add up to 2 s to the test.
+            settings = options.get("settings") or {}
+            options["settings"] = settings | {"timeouts": {"reconnect_max": "200ms"} | settings.get("timeouts", {})}
         clusters.append(kind(tmp_path / f"cluster{len(clusters)}", **options))
         if start:
             clusters[-1].start_all()

@@ -85,7 +85,7 @@ class Cluster:
     replicated with that factor, and `etcd` is its etcd server.
 
     With `host`, the processes use TCP on that address instead of Unix sockets. With
-    `production_defaults`, the shard count, file sizes, limits and reconnect backoff are not reduced for speed. With
+    `production_defaults`, the shard count, file sizes and limits are not reduced for speed. With
     `slow_disks`, delay_syncs() can slow the nodes' disks down. With `encrypted`, the members share a cluster key.
 
     With `mqtt=True`, each router also has a plain MQTT listener. `mqtt` can also be a list of names from
@@ -131,7 +131,6 @@ class Cluster:
         }
         if not production_defaults:
             self.config |= {"shards": 8, "limits": {"max_message_bytes": "1MiB", "max_frame_bytes": "2MiB"}}
-            self.config["timeouts"] = {"reconnect_max": "200ms"}
             self.config["storage"] |= {"wal_file_bytes": "4MiB", "wal_reserve_bytes": "4MiB",
                                        "segment_bytes": "1MiB", "free_disk_limit": "0"}
         for key, value in (settings or {}).items():
