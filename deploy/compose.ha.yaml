@@ -69,7 +69,7 @@ services:
     ports: ["127.0.0.1:5680:5680", "127.0.0.1:5672:5672", "127.0.0.1:15672:15672"]
     networks: [clients, cluster]
     volumes:
-      - ./config:/etc/segue/config:ro
+      - ./config:/etc/segue/config:ro,z
       - secrets:/etc/segue/secrets:ro
   r2:
     <<: *process
@@ -77,13 +77,13 @@ services:
     ports: ["127.0.0.1:5681:5680", "127.0.0.1:5673:5672", "127.0.0.1:15673:15672"]
     networks: [clients, cluster]
     volumes:
-      - ./config:/etc/segue/config:ro
+      - ./config:/etc/segue/config:ro,z
       - secrets:/etc/segue/secrets:ro
   n1:
     <<: *process
     command: ["segue-node", "--config", "/etc/segue/config/cluster.ha.yaml", "--id", "n1"]
     volumes:
-      - ./config:/etc/segue/config:ro
+      - ./config:/etc/segue/config:ro,z
       - secrets:/etc/segue/secrets:ro
       - etcd-secrets:/etc/segue/etcd:ro
       - backup:/backup
@@ -92,7 +92,7 @@ services:
     <<: *process
     command: ["segue-node", "--config", "/etc/segue/config/cluster.ha.yaml", "--id", "n2"]
     volumes:
-      - ./config:/etc/segue/config:ro
+      - ./config:/etc/segue/config:ro,z
       - secrets:/etc/segue/secrets:ro
       - etcd-secrets:/etc/segue/etcd:ro
       - backup:/backup
@@ -101,7 +101,7 @@ services:
     <<: *process
     command: ["segue-node", "--config", "/etc/segue/config/cluster.ha.yaml", "--id", "n3"]
     volumes:
-      - ./config:/etc/segue/config:ro
+      - ./config:/etc/segue/config:ro,z
       - secrets:/etc/segue/secrets:ro
       - etcd-secrets:/etc/segue/etcd:ro
       - backup:/backup

@@ -42,13 +42,13 @@ services:
     ports: ["127.0.0.1:5680:5680", "127.0.0.1:5672:5672", "127.0.0.1:15672:15672"]
     networks: [clients, cluster]
     volumes:
-      - ./config:/etc/segue/config:ro
+      - ./config:/etc/segue/config:ro,z
       - secrets:/etc/segue/secrets:ro
   n1:
     <<: *process
     command: ["segue-node", "--config", "/etc/segue/config/cluster.yaml", "--id", "n1"]
     volumes:
-      - ./config:/etc/segue/config:ro
+      - ./config:/etc/segue/config:ro,z
       - secrets:/etc/segue/secrets:ro
       - backup:/backup
       - n1-data:/var/lib/segue
@@ -56,7 +56,7 @@ services:
     <<: *process
     command: ["segue-node", "--config", "/etc/segue/config/cluster.yaml", "--id", "n2"]
     volumes:
-      - ./config:/etc/segue/config:ro
+      - ./config:/etc/segue/config:ro,z
       - secrets:/etc/segue/secrets:ro
       - backup:/backup
       - n2-data:/var/lib/segue
@@ -64,7 +64,7 @@ services:
     <<: *process
     command: ["segue-node", "--config", "/etc/segue/config/cluster.yaml", "--id", "n3"]
     volumes:
-      - ./config:/etc/segue/config:ro
+      - ./config:/etc/segue/config:ro,z
       - secrets:/etc/segue/secrets:ro
       - backup:/backup
       - n3-data:/var/lib/segue

@@ -6,9 +6,10 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
 . scripts/lib.sh
 
-if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
+# unsupported_system REASON: explains how to use Segue here, and exits.
+unsupported_system() {
+  echo "dev: $1. Nothing was installed." >&2
   cat >&2 <<'END'
-dev: this system has no apt, which ./dev needs to install its dependencies. Nothing was installed.
      Use Docker or Podman instead, in the root of the repository. To run a cluster:
 
        docker compose -f deploy/compose.yaml up --build
@@ -18,6 +19,10 @@ dev: this system has no apt, which ./dev needs to install its dependencies. Noth
        docker run --rm --init -v "$PWD:/src:z" -v segue-build:/src/build debian:trixie-slim /src/dev test
 END
   exit 1
+}
+
+if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
+  unsupported_system 'this system has no apt, which ./dev needs to install its dependencies'
 fi
 
 # All other names are the same on Debian 12, Debian 13 and Ubuntu 24.04.
@@ -117,6 +122,11 @@ if [ "$(id -u)" -ne 0 ]; then
     die "packages are missing and sudo is not installed" "as root: apt-get install ${missing[*]}"
   as_root=(sudo)
 fi
+"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get update -qq
+if ! plan=$(apt-get install --simulate --no-install-recommends "${missing[@]}" 2>&1); then
+  echo "$plan" >&2
+  unsupported_system 'apt cannot install these packages; ./dev is tested on Debian 12 and 13'
+fi
 # The tests, benchmarks and `segue up` start their own servers. Debian's services would run now and after
 # every boot, Prometheus on all interfaces. A server that was already installed is left alone.
 new_services=()
@@ -132,7 +142,6 @@ for service in "${new_services[@]}"; do
   [ -e "/etc/systemd/system/$service.service" ] ||
     "${as_root[@]}" ln -s /dev/null "/etc/systemd/system/$service.service"
 done
-"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get update -qq
 "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends \
   "${missing[@]}"
 if [ ! -d /run/systemd/system ]; then

@@ -39,6 +39,13 @@ shell_files() {
   git ls-files -z --cached --others --exclude-standard -- '*.sh'
 }
 
+# Under sudo, makes the calling user the owner of build/ again, because their next build would otherwise fail. Skips
+# hard links, which lead into root's package cache.
+restore_build_owner() {
+  [[ -n ${SUDO_UID:-} && $EUID -eq 0 && -d build ]] || return 0
+  find build -user root \( -type d -o -links 1 \) -exec chown --no-dereference "$SUDO_UID:${SUDO_GID:-}" {} +
+}
+
 # show_progress LABEL PATTERN: copies its input, except the lines that match PATTERN. Every 15 seconds, prints the time
 # so far and the latest count, which is the first group in PATTERN.
 show_progress() {

@@ -35,6 +35,8 @@ for file in "${files[@]}"; do
 done
 
 scripts/deps.sh --quiet style
+git rev-parse --git-dir >/dev/null ||
+  die "the style check needs a Git clone to list the files" "to run only the tests, use ./dev test release"
 failed=0
 
 cpp_files | xargs -0 -r -P "$jobs" -n 50 "$clang_format" --dry-run --Werror || {

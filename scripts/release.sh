@@ -6,7 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . scripts/lib.sh
 # shellcheck source=scripts/podman.sh
 . scripts/podman.sh
-trap 'rm -rf "$work"' EXIT
+trap 'rm -rf "$work"; restore_build_owner' EXIT
 umask 022
 
 readonly bin=build/optimized/bin dist=$PWD/build/dist
@@ -44,7 +44,9 @@ fetch_runtime() {
 }
 
 # Prints the paths of the libraries that the tarball takes from this machine.
-list_tarball_libraries() { linked_libraries $bin | grep -Ev '/lib(c|m|resolv|stdc\+\+|gcc_s)\.so|/ld-linux'; }
+list_tarball_libraries() {
+  linked_libraries $bin | grep -Ev '/lib(c|m|dl|rt|pthread|resolv|stdc\+\+|gcc_s)\.so|/ld-linux'
+}
 
 # check_glibc FILE...: fails if a file needs a later version than $oldest_glibc.
 check_glibc() {

@@ -42,7 +42,7 @@ Phases of ./dev soak:
   tidy        run clang-tidy
   package     install the Debian package in a container that runs systemd
   cluster     set up, change, convert and restore a cluster of such containers, as the guides describe
-  artifacts   build a release, and install and run each of its files on a fresh Debian
+  artifacts   build a release, and install and run each of its files on a fresh Debian; needs Debian 12
   compose-ha  build the container image from source, and test the highly available compose topology
 
 Other phases:
@@ -53,7 +53,7 @@ Options:
                     the phase release then also runs the slow tests that match
   --fuzz-seconds N  time per target in the fuzz phase (default 60)
   --minutes N       length of the endurance phase (default 120)
-  --no-skips        fail if a test of the release build is skipped, for example because it needs root
+  --no-skips        fail if a C++ test of the release build is skipped, for example because it needs root
   --fail-fast       stop after the first failed phase
 
 Exits with 0 if every phase passed, and 1 otherwise. SEGUE_JOBS sets the number of parallel jobs.
@@ -338,6 +338,7 @@ for phase in "${phases[@]}"; do
     *) groups+=(slow) ;;
   esac
 done
+trap restore_build_owner EXIT
 step packages scripts/deps.sh --quiet "${groups[@]}"
 result=passed
 for phase in "${phases[@]}"; do

@@ -31,7 +31,8 @@ expect_output from-the-cli on "$(base_image trixie)" "$unpack; [ ! -e /opt/lib/s
 say "the tarball, in an image that has only glibc 2.34"
 platform=linux-$(uname -m | sed s/x86_//)
 quietly micromamba create --yes --prefix "$work/glibc" --channel conda-forge "sysroot_$platform=2.34"
-install -D -t "$work/old/lib64" "$work"/glibc/*-conda-linux-gnu/sysroot/lib64/{ld-linux*,lib{c,m,resolv,pthread}.so.*}
+install -D -t "$work/old/lib64" \
+  "$work"/glibc/*-conda-linux-gnu/sysroot/lib64/{ld-linux*,lib{c,m,dl,rt,pthread,resolv}.so.*}
 mkdir "$work/old/usr"
 ln -s lib64 "$work/old/lib"
 tar -C "$work/old/usr" --strip-components=1 -xf "$dist/segue-$version-linux-$(dpkg --print-architecture).tar.gz"
