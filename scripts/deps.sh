@@ -46,7 +46,7 @@ groups[style]="git $clang_format shellcheck python3"
 groups[clang]='clang lld libclang-rt-dev llvm clang-tidy'
 
 # The default tests.
-groups[test]="${groups[style]} python3-pytest make procps curl zsh help2man"
+groups[test]="${groups[style]} python3-pytest make procps curl zsh"
 # For the HTTP API, TLS and token logins.
 groups[test]+=' python3-yaml python3-jsonschema openssl python3-jwt python3-cryptography'
 # For replication.
@@ -59,7 +59,7 @@ groups[test]+=' mosquitto mosquitto-clients python3-paho-mqtt libfaketime python
 groups[test]+=' python3-zmq python3-protobuf python3-pip python3-venv python3-setuptools python3-wheel'
 
 # All other tests.
-groups[slow]="${groups[test]} $browser python3-selenium prometheus nftables spin mypy mypy-protobuf"
+groups[slow]="${groups[test]} $browser python3-selenium prometheus nftables spin mypy mypy-protobuf help2man"
 # npm fetches the JavaScript clients. Debian's package would conflict with another build of Node.js.
 command -v npm >/dev/null || groups[slow]+=' npm'
 

@@ -50,6 +50,7 @@ def test_the_two_import_commands_point_to_each_other():
     assert "`segue import`" in " ".join(segue("definitions", "import", "--help").split())
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("help2man"), reason="only a release needs help2man")
 def test_every_command_has_a_man_page(tmp_path):
     subprocess.run([SOURCE / "scripts/manuals.sh", BIN, tmp_path], check=True, timeout=5 * TIMEOUT)
