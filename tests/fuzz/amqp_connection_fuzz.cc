@@ -14,7 +14,7 @@ namespace {
 using segue::tcp::SocketEvent;
 namespace amqp = segue::router::amqp;
 
-class CheckedSocket final : public segue::tcp::Socket {
+class CheckedAmqpSocket final : public segue::tcp::Socket {
  public:
   void read_until(std::uint64_t) override {}
   std::size_t write(segue::tcp::OutputQueue queue) override {
@@ -40,7 +40,7 @@ class CheckedSocket final : public segue::tcp::Socket {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t size) {
   segue::fuzz::FuzzedRouter fuzzed;
   fuzzed.router.add_protocol<amqp::Protocol>("amqp");
-  const auto socket = std::make_shared<CheckedSocket>();
+  const auto socket = std::make_shared<CheckedAmqpSocket>();
   const auto send = [&](SocketEvent event) { fuzzed.router.on_socket_event(event); };
   send({.type = SocketEvent::Type::kOpened,
         .id = 1,

@@ -22,7 +22,7 @@ enum Control : std::uint8_t {
   kWait = 128,  // lets the node reply and time pass afterwards
 };
 
-class CheckedSocket final : public segue::tcp::Socket {
+class CheckedMqttSocket final : public segue::tcp::Socket {
  public:
   void read_until(std::uint64_t) override {}
   std::size_t write(segue::tcp::OutputQueue queue) override {
@@ -94,7 +94,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   const auto send = [&](SocketEvent event) { fuzzed.router.on_socket_event(event); };
   struct Peer {
     std::uint64_t id = 0;
-    std::shared_ptr<CheckedSocket> socket;
+    std::shared_ptr<CheckedMqttSocket> socket;
   } peers[2];
   std::uint64_t last_id = 0;
 
@@ -104,7 +104,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
     Peer& peer = peers[control & kSecondClient];
     if (peer.id == 0 || (control & kReconnect) != 0) {
       if (peer.id != 0) send({SocketEvent::Type::kClosed, peer.id});
-      peer = {++last_id, std::make_shared<CheckedSocket>()};
+      peer = {++last_id, std::make_shared<CheckedMqttSocket>()};
       send({.type = SocketEvent::Type::kOpened,
             .id = peer.id,
             .text = "127.0.0.1",

@@ -15,7 +15,7 @@ namespace {
 namespace mqtt = segue::router::mqtt;
 using mqtt::PropertyId;
 
-struct ReadableWriter : mqtt::PacketWriter {
+struct ReadablePacketWriter : mqtt::PacketWriter {
   const std::string& bytes() const { return buffer_; }
 };
 
@@ -42,7 +42,7 @@ std::pair<std::string, Properties> deliver(std::string_view header) {
   const mqtt::Message& message = converter.convert(header);
   mqtt::Connect connect;
   connect.version = mqtt::Version::k5;
-  ReadableWriter writer;
+  ReadablePacketWriter writer;
   writer.configure(connect);
   writer.publish({message.topic, message.qos, false, false, 1, message.properties,
                   std::string_view("payload")});

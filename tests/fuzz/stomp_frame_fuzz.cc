@@ -11,8 +11,8 @@ namespace {
 namespace stomp = segue::router::stomp;
 using stomp::Version;
 
-struct ReadableWriter : stomp::FrameWriter {
-  explicit ReadableWriter(Version version) { set_version(version); }
+struct ReadableFrameWriter : stomp::FrameWriter {
+  explicit ReadableFrameWriter(Version version) { set_version(version); }
   const std::string& bytes() const { return buffer_; }
 };
 
@@ -45,7 +45,7 @@ std::vector<OwnedFrame> read_frames(std::string_view data, Version version, std:
 
 /// Writes a frame with these header lines, and returns what a client reads.
 OwnedFrame round_trip(std::string_view lines, std::string_view body, Version version) {
-  ReadableWriter writer(version);
+  ReadableFrameWriter writer(version);
   writer.frame("SEND", {}, lines, body);
   const auto frames =
       read_frames(writer.bytes(), version, writer.bytes().size(), {1 << 24, 1 << 24});
@@ -58,7 +58,7 @@ OwnedFrame round_trip(std::string_view lines, std::string_view body, Version ver
 void check_properties(const segue::v1::Properties& properties, Version version) {
   if (properties.headers().size() > stomp::FrameReader::kMaxHeaders / 2) return;
   std::string lines;
-  stomp::append_properties(lines, properties, ReadableWriter(version));
+  stomp::append_properties(lines, properties, ReadableFrameWriter(version));
   round_trip(lines, {"a\0\n\nb", 5}, version);
 }
 
@@ -77,7 +77,7 @@ void check_frame(OwnedFrame owned, Version version) {
   std::erase_if(owned.headers, [](const auto& header) { return header.first == "content-length"; });
   std::string lines;
   for (const auto& [name, value] : owned.headers)
-    ReadableWriter(Version::k12).append_header(lines, name, value);
+    ReadableFrameWriter(Version::k12).append_header(lines, name, value);
   SEGUE_CHECK(round_trip(lines, owned.body, Version::k12).headers == owned.headers);
 }
 
