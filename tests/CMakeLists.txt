@@ -16,6 +16,10 @@ if(SEGUE_SANITIZE MATCHES "undefined")
   # These checks are slow to compile and overlap with AddressSanitizer. The code under test keeps them.
   target_compile_options(segue_test_options INTERFACE -fno-sanitize=null,alignment,vptr,object-size,fuzzer-no-link)
 endif()
+if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
+  # Tests compile faster without these two. GoogleTest reports the line of a failure by itself.
+  target_compile_options(segue_test_options INTERFACE -g0 -fno-function-sections)
+endif()
 
 # Tests preload these libraries into a node to inject disk errors.
 add_library(segue_failing_sync MODULE fakes/failing_sync.cc)
