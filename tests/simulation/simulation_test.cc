@@ -15,7 +15,7 @@ namespace segue::simulation {
 namespace {
 
 /// The seeds are divided among this many tests, which can run in parallel.
-constexpr std::uint64_t kSeedGroups = 8;
+constexpr std::uint64_t kSeedGroups = 16;
 
 Layout single_copy(std::uint64_t /*seed*/) {
   return {};

@@ -9,6 +9,8 @@ from amqp_client import Connection
 from cluster import TIMEOUT, eventually
 from monitoring import wait_for
 
+pytestmark = pytest.mark.slow
+
 EVE, BOB = ("eve", "secret of eve"), ("bob", "secret of bob")
 LARGE_BODY = "{}" + " " * (2 << 20)
 

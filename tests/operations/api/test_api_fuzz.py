@@ -6,9 +6,12 @@ import random
 import re
 from urllib.parse import quote
 
+import pytest
 import yaml
 
 from cluster import SOURCE, fetch
+
+pytestmark = pytest.mark.slow
 
 TEXT = (SOURCE / "router/api/openapi.yaml").read_text()
 ROUTES = [(method.upper(), path) for path, item in yaml.safe_load(TEXT)["paths"].items()

@@ -9,6 +9,8 @@ import pytest
 
 from cluster import BIN, TIMEOUT, eventually, fetch, make_certificate
 
+pytestmark = pytest.mark.slow
+
 APP = ("app", "app-secret")
 
 

@@ -12,6 +12,8 @@ from amqp_client import Connection, properties
 from cluster import eventually, make_certificate
 from ports import reserve_port
 
+pytestmark = pytest.mark.slow
+
 
 def test_the_overview_counts_each_publish_once(cluster, channel):
     for number in range(8):
@@ -23,7 +25,6 @@ def test_the_overview_counts_each_publish_once(cluster, channel):
     assert cluster.get("overview")["message_stats"]["publish"] == 100
 
 
-@pytest.mark.slow
 def test_a_queue_has_the_gauges_of_rabbitmq(cluster, channel):
     def gauges():
         queue = cluster.get("queues/%2F/q")

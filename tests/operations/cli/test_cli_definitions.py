@@ -6,6 +6,8 @@ import pytest
 
 from mqtt_client import V5, Client
 
+pytestmark = pytest.mark.slow
+
 ROOT = ("root", "secret")
 SHOP = {"vhost": "shop"}
 TYPED = {"bytes": {"$bytes": "/wA="}, "time": {"$timestamp_ms": 5000}, "real": 2.0, "text": "5", "none": None,

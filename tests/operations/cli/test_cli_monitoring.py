@@ -10,7 +10,11 @@ import struct
 import subprocess
 import termios
 
+import pytest
+
 from cluster import TIMEOUT, eventually
+
+pytestmark = pytest.mark.slow
 
 HOSTILE = "evil\x1b[2J\x07"
 

@@ -12,6 +12,8 @@ from cluster import eventually
 from mqtt_client import V3, Client, Will
 from tenant_checks import add_administrator
 
+pytestmark = pytest.mark.slow
+
 KEPT = {"clean_start": False, "session_expiry": 3600}
 
 

@@ -7,6 +7,8 @@ import pytest
 
 from cluster import TIMEOUT
 
+pytestmark = pytest.mark.slow
+
 PASSWORD = "a long password"
 VHOSTS = ["billing", "shop"]
 

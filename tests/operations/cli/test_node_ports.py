@@ -11,6 +11,8 @@ import pytest
 from cluster import BIN, SOURCE, TIMEOUT
 from test_up_replicas import Up
 
+pytestmark = pytest.mark.slow
+
 DEBIAN = SOURCE / "deploy/debian"
 
 

@@ -10,6 +10,8 @@ import zmq
 from cluster import TIMEOUT, eventually
 from native_session import Session, peer, protocol
 
+pytestmark = pytest.mark.slow
+
 UNKNOWN_FIELD = b"\xc0\x3e\x01"  # field 1000 is 1
 NEWER = "9.0.0 (cluster protocol 99)"
 

@@ -7,6 +7,8 @@ import pytest
 from cluster import eventually
 from queue_helpers import bodies, open_channel, publish, refusal, status, take
 
+pytestmark = pytest.mark.slow
+
 NAMES = [f"new{number}" for number in range(24)]
 
 
@@ -69,7 +71,6 @@ def test_an_invalid_count_changes_nothing(cluster, count):
     assert len(cluster.shards()) == 8
 
 
-@pytest.mark.slow
 def test_new_shards_are_replicated_also_to_a_node_that_missed_them(make_cluster):
     cluster = make_cluster(nodes=3, replicas=3, settings={"shards": 3})
     cluster.wipe("n3")

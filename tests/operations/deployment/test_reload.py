@@ -13,6 +13,8 @@ import pytest
 from cluster import BIN, TIMEOUT, eventually
 from ports import reserve_port
 
+pytestmark = pytest.mark.slow
+
 OUTCOME = r"event=config_(?:not_)?reloaded .*\n"
 
 

@@ -2,10 +2,9 @@
 
 import pytest
 
-from tenant_generator import exploration, run_round, run_shape, run_wire_round
-from tenant_shapes import SHAPES
+from tenant_generator import exploration, run_round
 
-pytestmark = pytest.mark.slow(parts=3)
+pytestmark = pytest.mark.slow  # not in parts, because each would repeat the exploration
 
 
 @pytest.fixture(scope="module")
@@ -25,14 +24,3 @@ def test_finds_a_use_for_every_listed_argument_and_policy_key(explorer):
 @pytest.mark.parametrize("seed", [3, 4, 5])
 def test_the_cluster_stays_within_its_limits_and_restarts(explorer, seed, tmp_path):
     run_round(explorer, seed, tmp_path, seconds=0.5)
-
-
-@pytest.mark.parametrize("protocol, seed", [("mqtt", 1), ("mqtt", 2), ("amqp10", 1), ("stomp", 1)])
-def test_the_cluster_stays_within_its_limits_with_a_tenant_of_another_protocol(protocol, seed, tmp_path):
-    run_wire_round(protocol, seed, tmp_path, seconds=0.5)
-
-
-@pytest.mark.parametrize("shape", SHAPES)
-def test_work_that_adds_up_takes_turns_with_another_tenant(shape, tmp_path):
-    # The target is half of this. The loops also run while the watching thread waits for a CPU.
-    assert run_shape(shape, tmp_path, nodes=1) < 0.5

@@ -13,6 +13,8 @@ from mqtt_migration import BACKLOG, FILTERS, SESSIONS, check_moved_sessions
 from ports import reserve_port
 from two_brokers import LOGIN, api_url, length, make_broker, migrate, open_channel, source  # noqa: F401
 
+pytestmark = pytest.mark.slow
+
 QUEUES = [f"mqtt-subscription-{name}qos{qos}" for name in SESSIONS for qos in (0, 1)]
 
 

@@ -10,6 +10,8 @@ from amqp_client import Connection, properties
 from cluster import eventually, fetch
 from queue_helpers import interrupt, publish, refusal, status
 
+pytestmark = pytest.mark.slow
+
 
 def add_user(cluster, name, tags, pattern=None):
     """Adds a user with all rights on the names that match `pattern`, and returns its login."""

@@ -15,6 +15,8 @@ from cluster import eventually, running_cluster
 from identity_provider import EVERYTHING, Provider
 from queue_helpers import set_policy, status
 
+pytestmark = pytest.mark.slow
+
 SOAK = os.environ.get("SEGUE_SOAK") == "1"
 PARTITIONED, GROUPS, STREAM = {"x-partitions": 4}, {"x-message-groups": True}, {"x-queue-type": "stream"}
 OFFSET_SPEC = Symbol("rabbitmq:stream-offset-spec")

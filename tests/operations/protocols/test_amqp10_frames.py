@@ -8,6 +8,8 @@ from amqp10_client import ACCEPTED, message
 from amqp10_scenarios import LikeRabbitMq, Site
 from cluster import running_cluster
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def broker():

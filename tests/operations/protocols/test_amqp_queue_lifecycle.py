@@ -8,6 +8,8 @@ from pika import spec
 from amqp_client import Closed, Message, properties
 from cluster import eventually
 
+pytestmark = pytest.mark.slow
+
 
 def exists(cluster, queue):
     return queue in [entry["name"] for entry in cluster.get("queues")]
@@ -79,7 +81,6 @@ def test_an_auto_delete_queue_is_gone_when_the_end_of_its_consumer_is_confirmed(
 
 
 @pytest.mark.separate_processes
-@pytest.mark.slow
 def test_cancelling_returns_while_an_auto_delete_queue_cannot_be_deleted(cluster, channel):
     for number in range(16):
         channel.declare(f"auto{number}", auto_delete=True)

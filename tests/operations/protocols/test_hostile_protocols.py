@@ -16,6 +16,8 @@ from monitoring import Scrape
 from stomp_client import Refused
 from tenant_checks import memory_mib
 
+pytestmark = pytest.mark.slow
+
 MEMORY_LIMIT_MIB = 128
 MIB = 1 << 20  # the limit on messages
 NUMBERS = itertools.count()

@@ -19,6 +19,8 @@ from mosquitto import running_mosquitto
 from mqtt_client import PUBLISH, PUBREL, V3, V5, Will, frame, publish_packet, subscribe_packet, unsubscribe_packet
 from mqtt_fixtures import Broker, broker, shared_cluster  # noqa: F401
 
+pytestmark = pytest.mark.slow
+
 SOAK = os.environ.get("SEGUE_SOAK") == "1"
 SEEDS = [int(seed)] if (seed := os.environ.get("SEGUE_MQTT_SEED")) else range(40 if SOAK else 3)
 STEPS = 500 if SOAK else 150

@@ -16,6 +16,8 @@ from monitoring import Scrape
 from mqtt_client import CONNACK, PUBREC, V3, V5, V31, Client, Closed, Will, connect_packet, publish_packet
 from tenant_checks import add_administrator
 
+pytestmark = pytest.mark.slow
+
 BAD_LOGIN, NOT_AUTHORIZED, TAKEN_OVER, QUOTA_EXCEEDED, ADMINISTRATIVE_ACTION = 0x86, 0x87, 0x8E, 0x97, 0x98
 NO_SUBSCRIPTION = 0x11
 RETAINED, RECORDS = "amq.mqtt.retained", "amq.mqtt.sessions"

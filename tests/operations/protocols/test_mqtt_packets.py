@@ -13,6 +13,8 @@ from mqtt_client import (AUTH, CONNACK, CONNECT, DISCONNECT, PINGREQ, PINGRESP, 
 from mqtt_fixtures import (MALFORMED, PROTOCOL_ERROR, Broker, both_versions, broker, only_segue, payloads,  # noqa: F401
                            shared_cluster, topics)
 
+pytestmark = pytest.mark.slow
+
 # The specification calls these packets wrong without saying which of the two codes applies.
 EITHER = (MALFORMED, PROTOCOL_ERROR)
 BAD_FILTER, BAD_TOPIC, ALIAS_INVALID, TOO_LARGE = 0x8F, 0x90, 0x94, 0x95

@@ -8,6 +8,8 @@ from mqtt_routers import connect, keep, queue_of, retained, send
 from queue_helpers import status
 from relays import cut, start_behind_relays
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_retained_message_follows_the_sessions_backlog(broker):  # noqa: F811
     device = broker.resume("device")

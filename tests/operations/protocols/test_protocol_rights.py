@@ -14,6 +14,8 @@ from cluster import SingleProcess, running_cluster
 from stomp_client import Refused
 from tenant_checks import add_administrator
 
+pytestmark = pytest.mark.slow
+
 # Each role is a user with a one-letter name, in the virtual host "v". "x" is a topic exchange.
 #   F  full rights on the queue "q", the exchanges "x" and "amq.topic", and generated queues
 #   T  like F, but only for the topic "mine"

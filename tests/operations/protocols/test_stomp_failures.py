@@ -11,6 +11,8 @@ from cluster import eventually, running_cluster
 from stomp_client import Refused, frame
 from stomp_fixtures import Site, add_guest, addresses_of, bodies, shared_cluster  # noqa: F401 (a fixture)
 
+pytestmark = pytest.mark.slow
+
 BURST = 100
 
 

@@ -8,6 +8,8 @@ from pika import spec
 from amqp_client import Closed, Connection, properties
 from cluster import eventually
 
+pytestmark = pytest.mark.slow
+
 QUORUM = {"x-queue-type": "quorum"}
 LIMIT = "x-delivery-limit"
 UNLIMITED = 30

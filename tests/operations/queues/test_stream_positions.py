@@ -10,6 +10,8 @@ from cluster import eventually
 from queue_helpers import FAULTS, cluster_for, interrupt, open_channel, pending, publish, refusal, take
 from test_streams import TRACKED, declare, numbered, offsets, reader
 
+pytestmark = pytest.mark.slow
+
 
 def fill(cluster, count):
     declare(cluster)

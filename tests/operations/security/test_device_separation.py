@@ -18,6 +18,8 @@ from cluster import SOURCE, SingleProcess, eventually, running_cluster
 from native_session import Session, protocol
 from tenant_checks import add_administrator
 
+pytestmark = pytest.mark.slow
+
 NOT_AUTHORIZED = 0x87
 KEPT = {"clean_start": False, "session_expiry": 600}
 RIGHTS = ("configure", "write", "read")

@@ -11,6 +11,8 @@ import stomp_client
 from cluster import CLI, TIMEOUT, SingleProcess, eventually, fetch, make_certificate
 from transports import TEXT, WebSocket, open_socket
 
+pytestmark = pytest.mark.slow
+
 LOCAL, EVERYWHERE = "127.0.0.1:0", "0.0.0.0:0"
 ANONYMOUS, ANY_PAGE = {"anonymous_user": "visitor"}, {"allowed_origins": ["https://app.example", "*"]}
 LOGINS, CERTIFICATES = {"require_login": True}, {"tls": {"require_client_certificate": True}}

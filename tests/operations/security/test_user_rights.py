@@ -8,6 +8,8 @@ from pika import spec
 from amqp_client import Closed, Connection, properties
 from cluster import eventually
 
+pytestmark = pytest.mark.slow
+
 ROOT = ("root", "secret")
 POLICY = {"pattern": "^none$", "definition": {"max-length": 1}}
 
