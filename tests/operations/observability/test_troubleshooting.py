@@ -15,7 +15,7 @@ from selenium.webdriver.support.select import Select
 from browser import Console, start_chromium
 from cluster import eventually
 
-pytestmark = pytest.mark.slow  # needs a browser
+pytestmark = pytest.mark.slow(parts=2)  # needs a browser
 
 
 @pytest.fixture(scope="module")
@@ -167,7 +167,7 @@ def test_why_is_this_queue_growing(cluster, console):
     worker.connection.close()
 
     # By now, most of the minute after which a consumer counts as stalled has passed.
-    assert re.search("mailer.* has held 5 messages for 1", diagnosis(cluster, console, "stuck", "Stalled consumer"))
+    assert re.search(r"mailer.* has held 5 messages for \d+m", diagnosis(cluster, console, "stuck", "Stalled consumer"))
     assert "mailer" in cluster.segue("queue", "show", "stuck")
     needs_attention(cluster, "stuck", "stalled_consumer")
     needs_attention(cluster, "slow", "no_consumer")
