@@ -112,6 +112,8 @@ foreach(file ${files})
   string(REGEX REPLACE "\\.py$" "" name ${file})
   segue_pytest_file(${name} ${CMAKE_CURRENT_SOURCE_DIR}/${file})
 endforeach()
+# The broker must compute for several seconds within a deadline in these tests, so fewer others run beside them.
+set_tests_properties(operations/queues/test_policies operations/security/test_logins PROPERTIES PROCESSORS 3 COST 90)
 
 # segue_repeat_against_server(PREFIX PATTERN MARKERS)
 #

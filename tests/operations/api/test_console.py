@@ -14,7 +14,7 @@ from browser import Console, start_chromium
 from cluster import eventually
 from ports import reserve_port
 
-pytestmark = pytest.mark.slow  # needs a browser
+pytestmark = pytest.mark.slow(parts=4)  # needs a browser
 
 HOSTILE = "<img src=x onerror=window.hacked=1>\"'/%2F?#&</td><script>window.hacked=1</script>é"
 PAGES = {"Overview": "n2", "Cluster": "catalog leader", "Queues": "No queues",

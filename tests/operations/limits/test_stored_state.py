@@ -14,7 +14,7 @@ from build_settings import SANITIZED
 from cluster import eventually
 from monitoring import request
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.slow(parts=2)
 
 MIB = 1 << 20
 

@@ -13,7 +13,7 @@ import transports
 from cluster import MQTT_LISTENERS, STOMP_LISTENERS, TIMEOUT, Cluster, SingleProcess, eventually, running_cluster
 from monitoring import Scrape
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.slow(parts=2)
 
 MIB = 1 << 20
 KINDS = [SingleProcess, pytest.param(Cluster, marks=pytest.mark.separate_processes)]
