@@ -83,7 +83,7 @@ run_ninja() {
 # inherit the lock, so it is released only when the last one exits.
 build() {
   local preset=$1 lock status=0
-  is_preset "$preset" || die "unknown preset '$preset'" "one of: release quick debug separate asan asan-smoke tsan"
+  is_preset "$preset" || die "unknown preset '$preset'" "CMakePresets.json lists the presets"
   mkdir -p "build/$preset"
   exec {lock}>"build/$preset/dev.lock"
   if ! flock --nonblock "$lock"; then

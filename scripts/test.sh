@@ -199,7 +199,7 @@ phase_release() {
 }
 
 phase_slow() {
-  step build build release && tests_per_core=4 step 'slow tests' run_release 1000 16000 -L slow
+  step build build release && tests_per_core=3 step 'slow tests' run_release 1000 16000 -L slow
 }
 
 phase_crash() {
@@ -269,7 +269,7 @@ fuzz() {
   fi
   step 'build fuzzers' build "$1" "${names[@]/%/_fuzz}" && step fuzzing run_fuzzers "$1" "$2" "${names[@]}"
 }
-phase_fuzz-smoke() { fuzz asan-smoke 5; }
+phase_fuzz-smoke() { fuzz fuzz-smoke 5; }
 phase_fuzz() { fuzz asan "$fuzz_seconds"; }
 
 phase_asan() { step 'build asan' build asan && step 'asan tests' run_sanitized asan -E '^(smoke|sanitized)/'; }
