@@ -27,16 +27,16 @@ linked_libraries() { ldd "$1"/segue{,-node,-router,-server} | awk '$2 == "=>" { 
 # list_private_libraries BIN_DIR: prints the paths of the libraries that the packages and the image bundle.
 list_private_libraries() { linked_libraries "$1" | grep -E "$private_libraries"; }
 
-# bundle_programs BIN_DIR PREFIX LICENSES_DIR: installs the stripped programs in PREFIX/bin, and the libraries that are
-# named on the standard input in PREFIX/lib/segue. Copies the licenses of all of these to LICENSES_DIR.
+# bundle_programs BIN_DIR PREFIX LICENSES_DIR RUN_PREFIX: installs the stripped programs in PREFIX/bin, and the
+# libraries that are named on the standard input in PREFIX/lib/segue. Copies the licenses of all of these to
+# LICENSES_DIR. RUN_PREFIX is the path of PREFIX when the programs run.
 bundle_programs() {
   local libraries package
   libraries=$(cat)
   install -D -t "$2/bin" --strip "$1"/segue{,-node,-router,-server}
   xargs install -D -t "$2/lib/segue" -m 644 <<<"$libraries"
   # Unlike RUNPATH, RPATH also applies to the libraries' own dependencies.
-  # shellcheck disable=SC2016  # the dynamic linker expands this
-  patchelf --force-rpath --set-rpath '$ORIGIN/../lib/segue' "$2"/bin/*
+  patchelf --force-rpath --set-rpath "$4/lib/segue" "$2"/bin/*
   install -D -m 644 LICENSE "$3/segue"
   for package in $(compiled_in_packages) $(owning_packages <<<"$libraries"); do
     install -m 644 "/usr/share/doc/$package/copyright" "$3/$package"
@@ -44,4 +44,4 @@ bundle_programs() {
 }
 
 # stage_image BIN_DIR PREFIX: installs the files that the image has in /usr/local.
-stage_image() { list_private_libraries "$1" | bundle_programs "$1" "$2" "$2/share/licenses/segue"; }
+stage_image() { list_private_libraries "$1" | bundle_programs "$1" "$2" "$2/share/licenses/segue" /usr/local; }

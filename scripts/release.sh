@@ -61,7 +61,8 @@ check_glibc() {
 # Bundles every library except the C library, with its license.
 make_tarball() {
   local root=$work/$name
-  list_tarball_libraries | bundle_programs $bin "$root" "$root/share/licenses"
+  # shellcheck disable=SC2016  # the dynamic linker expands this
+  list_tarball_libraries | bundle_programs $bin "$root" "$root/share/licenses" '$ORIGIN/..'
   install -t "$root/lib/segue" -m 644 --strip "$runtime"/lib/{libstdc++.so.6,libgcc_s.so.1}
   cp -r "$runtime/share/licenses/libstdc++" "$root/share/licenses"
   # The packages' files refer to these texts.

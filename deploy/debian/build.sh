@@ -15,7 +15,7 @@ cli=$stage/debian/segue-cli
 documents=$cli/usr/share/doc/segue
 
 # The servers use the private libraries of segue-cli, on whose exact version they depend.
-list_private_libraries "$bin" | bundle_programs "$bin" "$cli/usr" "$documents/licenses"
+list_private_libraries "$bin" | bundle_programs "$bin" "$cli/usr" "$documents/licenses" /usr
 mkdir -p "$root/usr/bin"
 mv "$cli"/usr/bin/segue-* "$root/usr/bin"
 scripts/documents.py "$documents"

@@ -24,5 +24,9 @@ for library in ssl crypto curl sodium; do
     podman run --rm --network none "$test_image" ldd /usr/bin/segue-server
 done
 
+say "checking that patchelf has left the dynamic section in read-only memory"
+dpkg-deb --extract "$work"/context/segue_*.deb "$work/unpacked"
+expect_output '\.data\.rel\.ro \.dynamic' readelf --wide --segments "$work/unpacked/usr/bin/segue-server"
+
 expect_messages_survive_kill "$test_image"
 say "Debian 13: all checks passed"

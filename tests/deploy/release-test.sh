@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs and runs each file in build/dist on a fresh Debian 12, the packages also on Debian 13, and the tarball also
-# on glibc 2.34. Called by `./dev test artifacts`.
+# Installs and runs each file in build/dist in a fresh container: the packages on Debian 12 and 13, and the tarball on
+# Debian 13 and on glibc 2.34. Called by `./dev test artifacts`.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # shellcheck source=tests/deploy/test-lib.sh
