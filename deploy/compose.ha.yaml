@@ -7,9 +7,7 @@ name: segue-ha
 
 x-process: &process
   image: segue:latest
-  build: &build
-    context: ..
-    dockerfile: deploy/Dockerfile
+  pull_policy: never
   depends_on:
     init: {condition: service_completed_successfully}
   environment:
@@ -29,7 +27,7 @@ x-process: &process
 
 x-etcd: &etcd
   image: segue:latest
-  build: *build
+  pull_policy: never
   depends_on:
     init: {condition: service_completed_successfully}
   environment:
@@ -47,7 +45,8 @@ x-etcd: &etcd
 services:
   init:
     image: segue:latest
-    build: *build
+    # Only one service builds the image. Parallel builds of the same tag can fail.
+    build: {context: .., dockerfile: deploy/Dockerfile}
     command: sh /etc/segue/make-secrets.sh --etcd e1 --etcd e2 --etcd e3
     networks: [cluster]
     volumes: ["secrets:/etc/segue/secrets", "etcd-secrets:/etc/segue/etcd"]

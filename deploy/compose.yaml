@@ -9,9 +9,7 @@
 # containers, see docs/how-to/run-with-compose.md.
 x-process: &process
   image: segue:latest
-  build: &build
-    context: ..
-    dockerfile: deploy/Dockerfile
+  pull_policy: never
   depends_on:
     init: {condition: service_completed_successfully}
   environment:
@@ -32,7 +30,8 @@ x-process: &process
 services:
   init:
     image: segue:latest
-    build: *build
+    # Only one service builds the image. Parallel builds of the same tag can fail.
+    build: {context: .., dockerfile: deploy/Dockerfile}
     command: ["sh", "/etc/segue/make-secrets.sh"]
     networks: [cluster]
     volumes: ["secrets:/etc/segue/secrets"]
