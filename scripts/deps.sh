@@ -72,7 +72,8 @@ groups[compat]='python3-aio-pika ruby-bunny php-cli php-amqplib php-amqp php-dev
   golang-github-rabbitmq-amqp091-go-dev golang-uber-goleak-dev python3-oslo.messaging python3-oslotest
   python3-testscenarios nagios-plugins-rabbitmq'
 groups[bundle]='binutils patchelf'
-groups[containers]="${groups[bundle]} podman podman-compose runc netavark aardvark-dns iptables nftables debootstrap"
+groups[containers]="${groups[bundle]} podman podman-compose runc catatonit netavark aardvark-dns iptables nftables
+  debootstrap"
 groups[package]="${groups[bundle]} dpkg-dev help2man python3"
 groups[lintian]=lintian
 groups[release]='xz-utils python3-pip python3-setuptools python3-wheel'

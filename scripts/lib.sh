@@ -112,6 +112,7 @@ build_locked() {
   # The build directory remembers the option, because each change of it compiles everything again.
   if [ -n "${SEGUE_WERROR:-}" ] && ! grep -qsx "SEGUE_WERROR:BOOL=$SEGUE_WERROR" "$dir/CMakeCache.txt"; then
     options=("-DSEGUE_WERROR=$SEGUE_WERROR")
+    [ ! -e "$dir/build.ninja" ] || say "SEGUE_WERROR changes to $SEGUE_WERROR, so all of $preset is compiled again"
   fi
   if [ ${#options[@]} -gt 0 ] || [ ! -e "$dir/build.ninja" ] || [ CMakePresets.json -nt "$dir/build.ninja" ]; then
     say "configuring $preset"
