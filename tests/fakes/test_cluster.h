@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <signal.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <filesystem>
@@ -211,14 +212,20 @@ class TestCluster {
     return client::Connection::open(connection_options(name)).value();
   }
 
-  /// Waits until the catalog, all shards and all running member nodes are available. Returns false
-  /// on timeout or if a process exits.
+  /// Waits until the first running router reports that the catalog, all shards and all running
+  /// member nodes are available. Returns false on timeout or if a process exits.
   bool wait_ready(std::chrono::seconds timeout = std::chrono::seconds(60)) {
+    // Another router can start sooner. The test's clients would then connect to that one.
+    client::ConnectionOptions options = connection_options("probe");
+    const auto first = std::ranges::find_if(router_ids_, [&](const std::string& id) {
+      return processes_.contains(id) && processes_.at(id)->running();
+    });
+    if (first != router_ids_.end()) options.routers = {endpoint(*first)};
     std::optional<client::Connection> probe;
     bool exited = false;
     const auto ready_or_exited = [&] {
       if (!probe) {
-        auto opened = client::Connection::open(connection_options("probe"));
+        auto opened = client::Connection::open(options);
         if (opened) probe.emplace(*std::move(opened));
       }
       if (probe) {
