@@ -14,6 +14,7 @@ set(slow_cluster
   ShardMoveProcesses.BoundsWalAndMemory*
   SlowClients*
   SlowLinks.*
+  SmallRouter.*
   VanishingSessions.*)
 set(slow_conformance */WrongModel.* Conformance.RandomProgramsMatchTheModel Conformance.VirtualHostsAreIsolated)
 set(slow_guide Guide.TutorialOutputMatchesThePage)
@@ -52,6 +53,10 @@ set(slow_storage
   */SegmentedQueueCrash.*/Interval
   */SegmentedQueueCrash.*/None
   *.SurvivesNoSpaceAt*
+  CatalogDbTest.LoadsAHundredThousandQueuesQuickly
+  DataCheck.FindsAnyFlippedBit
+  DataRepair.MayBeInterruptedAnywhereAndRunAgain
+  DataRepair.RebuildsACheckpointWithAnySingleCorruptByte
   HostileCatalog.EveryFlippedBit*
   OnlineBackup.IsAPointInTimeSnapshot*
   OnlineBackup.SurvivesPowerLossAtAnySystemCall

@@ -7,6 +7,8 @@ import pytest
 
 from cluster import TIMEOUT
 
+pytestmark = pytest.mark.slow
+
 HINT = "check the name with `segue queue list` or `segue exchange list`"
 
 

@@ -21,6 +21,8 @@ from amqp_client import Closed, Connection, properties
 from cluster import BIN, SOURCE, TIMEOUT, Cluster, SingleProcess, eventually, fetch
 from monitoring import Scrape, request, wait_for
 
+pytestmark = pytest.mark.slow  # partly needs root
+
 PERSISTENT = properties(delivery_mode=2)
 
 
@@ -65,7 +67,6 @@ def in_own_network(function):
         thread.submit(enter).result()
 
 
-@pytest.mark.slow  # needs root
 def test_runs_without_a_configuration_and_then_with_the_documented_one(tmp_path):
     page = (SOURCE / "docs/how-to/run-one-process.md").read_text()
     (tmp_path / "cluster.yaml").write_text(re.search(r"```yaml\n(.*?)```", page, re.S)[1])
@@ -109,7 +110,6 @@ def test_runs_without_a_configuration_and_then_with_the_documented_one(tmp_path)
 
 @pytest.mark.parametrize("flags, ports", [(["--mqtt"], {1883, 15675}), (["--stomp"], {61613, 15674}),
                                           (["--mqtt", "--stomp"], {1883, 15675, 61613, 15674})])
-@pytest.mark.slow  # needs root
 def test_one_flag_enables_a_protocol_on_loopback(make_server, tmp_path, flags, ports):
     def scenario():
         with open(tmp_path / "log", "w") as log, \

@@ -8,6 +8,8 @@ from pika import spec
 from amqp_client import Closed, Connection, method_frame, properties
 from cluster import eventually
 
+pytestmark = pytest.mark.slow
+
 
 def test_an_application_may_use_other_argument_names_for_itself(cluster, channel):
     for number, arguments in enumerate([

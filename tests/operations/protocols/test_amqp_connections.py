@@ -13,6 +13,8 @@ from pika import spec
 from amqp_client import BODY, HEADER, HEARTBEAT, METHOD, Closed, Connection, frame, method_frame, properties
 from cluster import eventually, make_certificate
 
+pytestmark = pytest.mark.slow
+
 ADMIN = ("admin", "secret of admin")
 SPECIFICATION = "/usr/share/amqp/specs/0-9-1-rabbit/amqp0-9-1.stripped.extended.xml"
 

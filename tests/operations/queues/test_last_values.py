@@ -11,6 +11,8 @@ from cluster import eventually, running_cluster
 from native_session import Session, protocol
 from queue_helpers import FAULTS, bodies, cluster_for, interrupt, open_channel, pending, publish, refusal, status, take
 
+pytestmark = pytest.mark.slow
+
 LAST_VALUE = {"x-last-value": True, "x-key-source": "correlation-id"}
 
 
