@@ -374,7 +374,7 @@ def test_a_lone_ack_reaches_the_node_without_further_traffic(cluster, channel):
     channel.consume("q")
     channel.publish("q")
     channel.ack(channel.receive().method.delivery_tag)
-    wait_for(cluster, "segue_node_acked_messages_total", 1, "n1", "n2")
+    wait_for(cluster, "segue_node_acked_messages_total", 1)
 
 
 def test_direct_replies_go_to_the_channel_that_asked(cluster, connect, channel):
