@@ -17,7 +17,7 @@ if(SEGUE_SANITIZE MATCHES "undefined")
   target_compile_options(segue_test_options INTERFACE -fno-sanitize=null,alignment,vptr,object-size,fuzzer-no-link)
 endif()
 if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
-  # Tests compile faster without these two. GoogleTest reports the line of a failure by itself.
+  # Tests compile faster without line numbers and function sections. GoogleTest still reports the line of a failure.
   target_compile_options(segue_test_options INTERFACE -g0 -fno-function-sections)
 endif()
 

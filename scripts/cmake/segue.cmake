@@ -60,7 +60,7 @@ function(segue_program name)
   add_executable(${name} main.cc)
   target_link_libraries(${name} PRIVATE ${ARGN} segue_options)
   target_compile_options(${name} PRIVATE ${SEGUE_HARDENING} ${SEGUE_COLD_OPTIONS})
-  # scripts/bundle.sh overwrites this path with one that is no longer. To add a path instead, patchelf would have to
+  # Reserves room for the library path, which scripts/bundle.sh overwrites. To store a longer path, patchelf would
   # move the dynamic section out of the memory that becomes read-only.
   target_link_options(${name} PRIVATE -pie LINKER:-rpath,/usr/local/lib/segue)
   if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
