@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 
@@ -8,6 +9,12 @@ namespace segue {
 using Duration = std::chrono::nanoseconds;
 /// A point on the monotonic clock. Only differences are meaningful.
 using TimePoint = std::chrono::time_point<std::chrono::steady_clock, Duration>;
+
+/// Limits an application's timeout to between 0 and 20 years. The largest timeout then means for
+/// ever, instead of overflowing when it is converted to a Duration or added to a TimePoint.
+constexpr std::chrono::milliseconds bounded_timeout(std::chrono::milliseconds timeout) {
+  return std::clamp<std::chrono::milliseconds>(timeout, {}, std::chrono::years(20));
+}
 
 /// A source of time that tests can replace with a fake. Deterministic state machines do not use a
 /// Clock: their callers pass in the current time.
