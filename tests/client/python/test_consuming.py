@@ -161,7 +161,7 @@ def test_an_idle_application_keeps_its_session(cluster, name):
         assert fill(connection, name, 1) == drain(connection, name)
 
 
-def test_a_signal_handler_may_close_a_consumer_that_holds_the_lock(connection, queue, monkeypatch):
+def test_a_signal_handler_may_close_a_consumer_whose_call_it_interrupts(connection, queue, monkeypatch):
     consumer = connection.consume(queue)
     previous = signal.signal(signal.SIGUSR1, lambda *_: consumer.close())
     waiter = connection._inner._driver._waiter
@@ -171,7 +171,6 @@ def test_a_signal_handler_may_close_a_consumer_that_holds_the_lock(connection, q
         signal.raise_signal(signal.SIGUSR1)
         return waiter()
 
-    # The driver creates a waiter while it holds its lock.
     monkeypatch.setattr(connection._inner._driver, "_waiter", interrupted_waiter)
     try:
         assert list(consumer) == []

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 import segue
+from segue._core.consumers import Subscription
 from segue._core.protocol import Protocol
 from segue._core.requests import REPEATABLE_OPERATIONS, is_repeatable
 from segue._values import encode_header
@@ -25,6 +26,8 @@ class ScriptedRouter:
 
     def accept(self):
         self.now += 5
+        self.core.poll(self.now)
+        self.core.start([self.core.session.endpoint], None, self.now)
         (hello,) = self.read()
         self.hello, self.epoch, self.sequence = hello.hello, hello.link.epoch, 0
         self.send(hello_ok=self.limits)
@@ -40,7 +43,7 @@ class ScriptedRouter:
 
     def publish(self, count):
         """Adds messages that cost 100 each."""
-        return [self.core.publishes.add(HEADER, bytes(36)) for _ in range(count)]
+        return [self.core.publishes.add(HEADER, bytes(36), None) for _ in range(count)]
 
     def batches(self):
         return [(frame.publish.first_seq, len(frame.publish.batch.sizes)) for frame in self.read()]
@@ -53,7 +56,8 @@ class ScriptedRouter:
 
     def subscribe(self, count, **options):
         """Returns a subscription to which `count` messages have been delivered."""
-        subscription = self.core.consumers.subscribe(pb.Consume(queue="q", **options))
+        subscription = Subscription(pb.Consume(queue="q", **options))
+        self.core.consumers.subscribe(subscription)
         (frame,) = self.read()
         self.send(reply={"request_id": frame.request.request_id})
         batch = {"messages": {"headers": [{}], "sizes": [1] * count}}
@@ -132,7 +136,7 @@ def test_heartbeats():
 def test_settlements_are_merged_and_keep_their_order():
     router = ScriptedRouter()
     subscription, consumers = router.subscribe(3), router.core.consumers
-    messages = [consumers.take(subscription) for _ in range(3)]
+    messages = [subscription.take() for _ in range(3)]
     consumers.settle(messages[0], types_pb2.OUTCOME_EXTEND)
     consumers.settle(messages[0], types_pb2.OUTCOME_ACK)
     consumers.settle(messages[1], types_pb2.OUTCOME_ACK)

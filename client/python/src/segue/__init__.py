@@ -5,15 +5,16 @@
 
 from . import aio
 from ._blocking import Connection, Consumer, connect
-from ._core.publishes import Confirmation
+from ._core.rejections import Confirmation
 from ._delivery import Delivery
 from ._errors import Error, ErrorCode
-from ._options import Options
+from ._options import ConnectionState, Options
 from ._values import DeclaredQueue, Properties, QueueStatus, Table
 
 __all__ = [
     "Confirmation",
     "Connection",
+    "ConnectionState",
     "Consumer",
     "DeclaredQueue",
     "Delivery",

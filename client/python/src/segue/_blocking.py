@@ -1,14 +1,13 @@
 """The blocking interface: the coroutines of segue.aio, run to completion on the calling thread."""
 
 import functools
-import inspect
-import threading
 from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from . import aio
 from ._delivery import Delivery
-from ._driver import Driver, ThreadWaiter
+from ._driver import Driver
+from ._hosts import ThreadWaiter
 from ._options import Options, with_arguments_of
 
 P = ParamSpec("P")
@@ -34,22 +33,6 @@ def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> 
     return wrapper
 
 
-def _closing(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, None]]) -> Callable[Concatenate[Any, P], None]:
-    """Like _blocking(), but the method may also be called from a signal handler."""
-    close = _blocking(method)
-
-    @functools.wraps(method)
-    def wrapper(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> None:
-        caller = inspect.currentframe()
-        while caller and (caller := caller.f_back):
-            if caller.f_globals.get("__package__", "") in (__package__, f"{__package__}._core"):
-                # A handler has interrupted this package, which may hold a lock until the handler returns.
-                return threading.Thread(target=close, args=(self, *args), kwargs=kwargs).start()
-        close(self, *args, **kwargs)
-
-    return wrapper
-
-
 class Consumer:
     """A subscription, which resumes after a reconnect. Iterating yields deliveries until it is closed. Thread-safe."""
 
@@ -58,7 +41,12 @@ class Consumer:
 
     receive = _blocking(aio.Consumer.receive)
     set_prefetch = _blocking(aio.Consumer.set_prefetch)
-    close = _closing(aio.Consumer.close)
+    close = _blocking(aio.Consumer.close)
+
+    def fileno(self) -> int:
+        return self._inner.fileno()
+
+    fileno.__doc__ = aio.Consumer.fileno.__doc__
 
     def __iter__(self) -> Iterator[Delivery]:
         return iter(self.receive, None)
@@ -100,14 +88,16 @@ class Connection:
     bind = _blocking(aio.Connection.bind)
     unbind = _blocking(aio.Connection.unbind)
     publish = _blocking(aio.Connection.publish)
+    publish_confirmed = _blocking(aio.Connection.publish_confirmed)
     wait_for_confirms = _blocking(aio.Connection.wait_for_confirms)
     wait_for_confirm = _blocking(aio.Connection.wait_for_confirm)
     consume = _blocking_consumer(aio.Connection.consume)
+    consume_exchange = _blocking_consumer(aio.Connection.consume_exchange)
     get = _blocking(aio.Connection.get)
     ack_confirmed = _blocking(aio.Connection.ack_confirmed)
     call = _blocking(aio.Connection.call)
     reply = _blocking(aio.Connection.reply)
-    close = _closing(aio.Connection.close)
+    close = _blocking(aio.Connection.close)
 
     @property
     def router(self) -> str | None:

@@ -46,6 +46,11 @@ class Delivery:
     def properties(self) -> Properties:
         return decode_properties(self._message.header.properties)
 
+    @property
+    def session_ended(self) -> bool:
+        """True after a reconnect or close. Settling then has no effect, and another worker may have the message."""
+        return self._message.session.ended or self._driver.is_inherited
+
     def ack(self) -> None:
         """Removes the message from its queue. See also Connection.ack_confirmed()."""
         self._settle(types_pb2.OUTCOME_ACK)
@@ -69,12 +74,14 @@ class Delivery:
         self._settle(types_pb2.OUTCOME_EXTEND)
 
     def _settle(self, outcome: int, delay_ms: int = 0) -> None:
-        with self._driver.lock:
-            self._mark(settled=outcome != types_pb2.OUTCOME_EXTEND)
-            self._driver.core.consumers.settle(self._message, outcome, delay_ms)
-        self._driver.wake()
+        self._check_unsettled()
+        if self._message.tag and not self._message.session.ended:
+            self._driver.post(self._driver.core.consumers.settle, self._message, outcome, delay_ms)
+        # Set last, so that the application can repeat a call that was interrupted. The core ignores a duplicate.
+        if outcome != types_pb2.OUTCOME_EXTEND:
+            self._settled = True
 
-    def _mark(self, settled: bool) -> None:
+    def _check_unsettled(self) -> None:
+        self._driver.check_process()
         if self._settled:
             raise Error(ErrorCode.PRECONDITION_FAILED, "the delivery is already settled")
-        self._settled = settled

@@ -1,30 +1,61 @@
-"""The I/O thread of a connection, and the way in which callers wait for it."""
+"""The threads of a connection, and the way in which callers reach them and wait for them."""
 
 import asyncio
 import contextlib
 import math
 import multiprocessing.util
-import socket
+import os
+import queue
 import sys
 import threading
 import time
 import typing
+import weakref
+from collections import deque
 from collections.abc import Callable
+from functools import partial
 
 import zmq
 
 from ._core.protocol import Protocol, log
 from ._core.publishes import Publishes
+from ._core.rejections import Publisher
 from ._core.session import Session
 from ._core.signal import Signal
 from ._errors import Error, ErrorCode
+from ._hosts import Flag, TaskWaiter, ThreadWaiter, detect_host
 from ._options import Options
-from ._transport import Keys, Transport
+from ._transport import Keys, Transport, resolve
 
 T = typing.TypeVar("T")
 
 _CLOSE_LINGER_MS = 200
 _MAX_SLEEP = 3600.0
+# How long a task or greenlet may keep calling without letting others run.
+_TIME_SLICE = 0.001
+# Further events are dropped while a callback or log handler hangs.
+_MAX_EVENTS = 10_000
+# Limits the wait for callbacks, because the caller may hold a lock that one of them needs.
+_EVENT_TIMEOUT = 2.0
+
+
+def _update_pid() -> int:
+    global _pid
+    _pid = os.getpid()
+    return _pid
+
+
+# A system call for each message would be too slow, so the process id is cached.
+_pid = os.getpid()
+os.register_at_fork(after_in_child=_update_pid)
+
+
+def run_callback(callback: Callable[[], object]) -> None:
+    try:
+        callback()
+    except Exception:
+        with contextlib.suppress(Exception):  # the log handler may be what fails
+            log.exception("ignoring an exception in a callback or log handler")
 
 
 def _warn_of_unconfirmed(publishes: Publishes) -> None:
@@ -36,161 +67,278 @@ def _warn_of_unconfirmed(publishes: Publishes) -> None:
         )
 
 
-class ThreadWaiter:
-    """Waits by blocking the calling thread. A coroutine that awaits only this never suspends."""
-
-    def __init__(self) -> None:
-        self._event = threading.Event()
-
-    def wake(self) -> None:
-        self._event.set()
-
-    async def sleep(self, timeout: float) -> None:
-        self._event.wait(timeout)
-
-
-class TaskWaiter:
-    """Waits by suspending the calling asyncio task."""
-
-    def __init__(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._event = asyncio.Event()
-
-    def wake(self) -> None:
-        with contextlib.suppress(RuntimeError):  # the event loop is closed
-            self._loop.call_soon_threadsafe(self._event.set)
-
-    async def sleep(self, timeout: float) -> None:
-        timer = self._loop.call_later(timeout, self._event.set)
-        try:
-            await self._event.wait()
-        finally:
-            timer.cancel()
-
-
 class Driver:
-    """Runs a Protocol on its own thread, so that heartbeats do not depend on the application.
+    """Runs a Protocol on its own I/O thread, which shares no lock with the application's code.
 
-    Other threads hold `lock` while they use `core`, and call wake() after giving it something to send. The lock is
-    never held while the router's socket is used.
+    Callers change the protocol's state through post(). An interrupt therefore cannot leave that state half changed, and
+    signal handlers and finalizers can call in at any point. Log handlers and callbacks run on an event thread, because
+    they may wait for a lock whose holder waits for the I/O thread.
     """
 
     def __init__(self, options: Options, waiter: type[ThreadWaiter] | type[TaskWaiter]) -> None:
+        self._host = detect_host()
         self.options = options
         self.core = Protocol(options)
-        self.lock = threading.Lock()
         self.stopped = False
+        #: From this time on, a call that need not wait calls pause().
+        self.pause_at = 0.0 if waiter is TaskWaiter or self._host.is_cooperative else math.inf
+        self._pid = _update_pid()
         self._on_stop = Signal()
         self._waiter = waiter
         self._keys = Keys(options)
-        self._wake_reader, self._wake_writer = socket.socketpair()
-        # Keeps wake() from writing to a descriptor that is being closed, and may be reused.
-        self._wake_lock = threading.Lock()
-        self._woken = False
+        self._commands: deque[tuple[Callable[..., object], tuple[object, ...]]] = deque()
+        self._events: queue.SimpleQueue[Callable[[], object] | None] = queue.SimpleQueue()
+        self._wakeup: Flag | None = Flag()
+        # The I/O thread's iteration, and the last one in which it was woken.
+        self._iteration, self._woken_in = 0, -1
+        self._local = self._host.local()
+        self._tasks: weakref.WeakKeyDictionary[object, Publisher] = weakref.WeakKeyDictionary()
+        self._preparing: set[str] = set()
         self._session: Session | None = None
         self._transport: Transport | None = None
+        self._read_at = 0.0
         #: Runs at exit, or when the driver is collected. The I/O thread keeps the driver alive, and keeps sending, even
         #: if the application drops its connection. Unlike weakref.finalize, this also runs at the exit of a
         #: multiprocessing worker, and not in a forked copy.
         self.exit_warning = multiprocessing.util.Finalize(
             self, _warn_of_unconfirmed, (self.core.publishes,), exitpriority=0
         )
+        threading.Thread(target=self._run_events, name="segue-events", daemon=True).start()
         threading.Thread(target=self._run, name="segue", daemon=True).start()
 
+    # Any thread
+
+    @property
+    def is_inherited(self) -> bool:
+        # Servers such as uWSGI fork without running the hook, so this does not rely on it.
+        return _update_pid() != self._pid
+
+    def check_process(self) -> None:
+        if _pid != self._pid:
+            text = "this connection was inherited through fork(); open a new connection in the child, after the fork"
+            raise Error(ErrorCode.NOT_ALLOWED, text)
+
+    def check_may_wait(self) -> None:
+        _update_pid()
+        self.check_process()
+        if getattr(self._local, "is_own_thread", False) or self._host.in_scheduler():
+            text = "this call would wait, which a callback or log handler must not; make it from another thread"
+            raise Error(ErrorCode.NOT_ALLOWED, text)
+
+    def caller(self) -> Publisher:
+        """Returns the record of the calling task, or else of the calling greenlet or thread."""
+        if (loop := asyncio._get_running_loop()) and (task := asyncio.current_task(loop)):
+            return self._tasks.get(task) or self._tasks.setdefault(task, Publisher())
+        try:
+            publisher: Publisher = self._local.publisher
+        except AttributeError:
+            publisher = self._local.publisher = Publisher()
+        return publisher
+
+    def post(self, function: Callable[..., object], *arguments: object) -> None:
+        """Makes the I/O thread call a function, after those posted earlier, unless the connection has ended."""
+        if not self.stopped:
+            self._commands.append((function, arguments))
+            self.wake()
+
     def wake(self) -> None:
-        if not self._woken:
-            self._woken = True
-            with self._wake_lock, contextlib.suppress(OSError):  # the thread may have stopped
-                self._wake_writer.send(b"\0", socket.MSG_DONTWAIT)
+        iteration = self._iteration
+        if self._woken_in != iteration and (wakeup := self._wakeup) and not self.is_inherited:
+            wakeup.set()
+            self._woken_in = iteration  # set last, so that an interrupt cannot suppress later calls
+
+    async def pause(self) -> None:
+        """Lets other tasks or greenlets run."""
+        caller = self.caller()
+        # A new task has only just got its turn. Tasks that publish one message each thus keep their order.
+        if caller.has_run and not self._host.in_scheduler():
+            await self._waiter.pause()
+        caller.has_run = True
+        self.pause_at = time.monotonic() + _TIME_SLICE
 
     async def wait(self, signal: Signal, attempt: Callable[[], T | None], timeout: float | None) -> T | None:
-        """Calls `attempt` under the lock whenever `signal` fires, and returns its first result that is true.
+        """Calls `attempt` whenever `signal` fires, and returns its first result that is true.
 
         Returns None after `timeout` seconds, by default Options.timeout. Raises Error if the connection ends.
         """
-        deadline = time.monotonic() + (self.options.timeout if timeout is None else timeout)
+        now = time.monotonic()
+        deadline = now + (self.options.timeout if timeout is None else timeout)
+        if now >= self.pause_at:
+            await self.pause()
         while True:
-            with self.lock:
+            self.check_process()
+            waiter = self._waiter()
+            wake = waiter.wake
+            try:
+                signal.add(wake)
+                self._on_stop.add(wake)
+                stopped = self.stopped
                 if result := attempt():
                     return result
-                if self.stopped and self.core.error:
+                if stopped and self.core.error:
                     raise self.core.error.copy()
                 remaining = deadline - time.monotonic()
                 if remaining <= 0:
                     return None
-                waiter = self._waiter()
-                signal.add(waiter.wake)
-                self._on_stop.add(waiter.wake)
-            try:
+                self.check_may_wait()
+                if self._commands or self.core.publishes.has_new:
+                    self.wake()  # an earlier call may have been interrupted before it did this
                 await waiter.sleep(min(remaining, _MAX_SLEEP))
             finally:
-                with self.lock:
-                    signal.discard(waiter.wake)
-                    self._on_stop.discard(waiter.wake)
+                signal.discard(wake)
+                self._on_stop.discard(wake)
+
+    async def evaluate(self, function: Callable[[], T], timeout: float) -> T | None:
+        """Calls a function on the I/O thread. Returns its result, or None after `timeout` seconds."""
+        done = Signal()
+        results: list[T] = []
+        self.post(lambda: results.append(function()))
+        self.post(done.fire)
+        return results[0] if await self.wait(done, lambda: bool(results), timeout) else None
+
+    async def flush_events(self) -> None:
+        """Waits briefly until the callbacks and log handlers have been given the events so far."""
+        done = Signal()
+        flushed: list[bool] = []
+
+        def mark() -> None:
+            flushed.append(True)
+            done.fire()
+
+        self.post(lambda: self.core.events.append(mark))
+        await self.wait(done, lambda: flushed, _EVENT_TIMEOUT)
 
     async def stop(self) -> None:
-        with self.lock:
-            self.core.close(Error(ErrorCode.CLOSED, "the connection is closed"))
-        self.wake()
+        self.post(self.core.close, Error(ErrorCode.CLOSED, "the connection is closed"))
         await self.wait(Signal(), lambda: self.stopped, math.inf)
 
+    # The event thread
+
+    def _run_events(self) -> None:
+        self._local.is_own_thread = True
+        while (event := self._events.get()) and not self.is_inherited:
+            run_callback(event)
+
+    # A thread for each connection attempt
+
+    def _prepare(self, endpoint: str) -> None:
+        """Does the part of a connection attempt that may block."""
+        step = "the name lookup"
+        try:
+            addresses = resolve(endpoint)
+            step = "the token function"
+            token = self.options.token() if self.options.token else None
+            if self.options.token and not isinstance(token, str):
+                raise TypeError(f"it returned {type(token).__name__} instead of str")
+            proceed = partial(self.core.start, addresses, token)
+        except Exception as error:
+            proceed = partial(self.core.lose, Error(ErrorCode.DISCONNECTED, f"{step} failed: {error!r}"))
+        self.post(self._on_prepared, endpoint, proceed)
+
+    # The I/O thread
+
+    def _on_prepared(self, endpoint: str, proceed: Callable[[float], None]) -> None:
+        self._preparing.remove(endpoint)
+        session = self.core.session
+        if session and session.endpoint == endpoint and not session.address and not self.core.error:
+            proceed(time.monotonic())
+
     def _run(self) -> None:
-        context = None
+        self._local.is_own_thread = True
+        core, context = self.core, None
         try:
             context = zmq.Context()
             while self._iterate(context):
                 pass
-            if self._transport:
-                self._transport.close(_CLOSE_LINGER_MS if self._session and self._session.open else 0)
+            if self._transport and not self.is_inherited:
+                self._transport.close(_CLOSE_LINGER_MS if core.open_session else 0)
         except Exception as error:
-            log.exception("the I/O thread failed")
-            with self.lock:
-                self.core.close(Error(ErrorCode.INTERNAL_ERROR, f"the client's I/O thread failed: {error!r}"))
+            core.events.append(partial(log.error, "the I/O thread failed", exc_info=error))
+            with contextlib.suppress(Exception):
+                core.close(Error(ErrorCode.INTERNAL_ERROR, f"the client's I/O thread failed: {error!r}"))
         finally:
-            if context:
-                context.destroy(0)
-            with self._wake_lock:
-                self._wake_writer.close()
-                self._wake_reader.close()
-            with self.lock:
-                self.stopped = True
-                self._on_stop.fire()
+            # Unlike a thread, a greenlet lives on in the child of a fork, where it must leave the sockets alone.
+            if not self.is_inherited:
+                self._finish(context)
+
+    def _finish(self, context: "zmq.Context[zmq.Socket[bytes]] | None") -> None:
+        self.core.close(Error(ErrorCode.CLOSED, "the connection is closed"))
+        if context:
+            self._host.run_blocking(partial(context.destroy, 0))
+        delivered = threading.Event()
+        for event in (*self.core.events, delivered.set, None):
+            self._events.put(event)
+        delivered.wait(_EVENT_TIMEOUT)
+        self.stopped, self._wakeup = True, None
+        self._commands.clear()
+        self._on_stop.fire()
+        for subscription in self.core.consumers.subscriptions():
+            if subscription.on_ready:
+                subscription.on_ready()
 
     def _iterate(self, context: "zmq.Context[zmq.Socket[bytes]]") -> bool:
         """Sends, sleeps and receives once. Returns False when the connection has ended."""
-        core = self.core
-        with self.lock:
-            self._woken = False
-            now = time.monotonic()
-            deadline = core.poll(now)
-            session, ended = core.session, core.error is not None
-            output = session.take_output(now) if session else []
+        core, commands = self.core, self._commands
+        self._iteration += 1
+        core.consumers.now = time.monotonic()
+        for _ in range(len(commands)):
+            function, arguments = commands.popleft()
+            function(*arguments)
+        now = time.monotonic()
+        deadline = core.poll(now, self._read_at)
+        self._follow_session(context)
+        session, transport, wakeup = core.session, self._transport, self._wakeup
+        if session and transport:
+            transport.send(session.take_output(now))
+        if core.error:
+            return False
+        for event in core.events:
+            if self._events.qsize() < _MAX_EVENTS:
+                self._events.put(event)
+        core.events.clear()
+
+        assert wakeup
+        sockets = transport.sockets if transport else []
+        timeout = 0 if transport and transport.failure else max(deadline - time.monotonic(), 0)
+        ready = self._host.poll(wakeup.fileno(), sockets, timeout)
+        if _pid != self._pid:
+            return False
+        if wakeup.fileno() in ready:
+            wakeup.clear()
+        self._read_at = time.monotonic()
+        if session and transport:
+            self._receive(session, transport, event_pending=sockets[-1] in ready)
+        return True
+
+    def _follow_session(self, context: "zmq.Context[zmq.Socket[bytes]]") -> None:
+        session = self.core.session
         if session is not self._session:
             if self._transport:
                 self._transport.close()
             self._session, self._transport = session, None
-            if session:
-                self._transport = Transport(context, session.endpoint, self._keys)
-        transport = self._transport
-        if transport:
-            transport.send(output)
-        if ended:
-            return False
+            # An attempt takes over the preparation of an earlier one that still hangs, so threads do not pile up.
+            if session and session.endpoint not in self._preparing:
+                self._preparing.add(session.endpoint)
+                try:
+                    threading.Thread(target=self._prepare, args=[session.endpoint], daemon=True).start()
+                except RuntimeError:  # no thread can be started, as in an atexit function of Python 3.12
+                    self._prepare(session.endpoint)
+        if session and session.address and not self._transport:
+            try:
+                self._keys.read()
+            except (OSError, ValueError) as error:  # the file may be in the middle of a rotation
+                self.core.events.append(partial(log.warning, "keeping the previous keys: %s", error))
+            self._transport = Transport(context, session.address, self._keys, self.options.heartbeat)
 
-        sockets = [self._wake_reader.fileno(), *(transport.sockets if transport else [])]
-        timeout = 0 if transport and transport.failure else max(deadline - time.monotonic(), 0)
-        ready = dict(zmq.zmq_poll([(each, zmq.POLLIN) for each in sockets], math.ceil(timeout * 1000)))
-        if sockets[0] in ready:
-            self._wake_reader.recv(4096)
-        if transport:
-            messages = transport.receive(event_pending=sockets[-1] in ready)
-            with self.lock:
-                now = time.monotonic()
-                for parts in messages:
-                    core.receive(parts, now)
-                if not messages and session and session.open:
-                    # A large message on a slow link can take longer to arrive than the heartbeat timeout.
-                    session.last_received = max(session.last_received, now - transport.silence())
-                if transport.failure:
-                    core.lose(Error(ErrorCode.DISCONNECTED, transport.failure), now)
-        return True
+    def _receive(self, session: Session, transport: Transport, event_pending: bool) -> None:
+        messages = transport.receive(event_pending)
+        now = time.monotonic()
+        for parts in messages:
+            self.core.receive(parts, now)
+        if not messages and session.open:
+            silent_beats = (now - session.last_received) * 1000 / session.limits.heartbeat_ms
+            if silent_beats >= 0.5:
+                # A large message on a slow link can take longer to arrive than the heartbeat timeout.
+                session.last_received = max(session.last_received, transport.last_progress(now, silent_beats >= 1.5))
+        if transport.failure:
+            self.core.lose(Error(ErrorCode.DISCONNECTED, transport.failure), now)

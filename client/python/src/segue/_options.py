@@ -1,12 +1,23 @@
 """The settings of a connection."""
 
+import enum
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from typing import ParamSpec, TypeVar
 
+from ._errors import Error
+
 P = ParamSpec("P")
 T = TypeVar("T")
+
+
+class ConnectionState(enum.Enum):
+    """The argument of Options.on_state."""
+
+    CONNECTING = enum.auto()
+    CONNECTED = enum.auto()
+    CLOSED = enum.auto()
 
 
 @dataclass(frozen=True)
@@ -17,15 +28,16 @@ class Options:
     #: commas. The default is $SEGUE_ROUTER, or else the local router.
     routers: str | Sequence[str] = field(default_factory=lambda: os.environ.get("SEGUE_ROUTER") or "127.0.0.1:5680")
     _: KW_ONLY
-    #: Each connection tries `routers` in its own random order, so that clients spread evenly, also after a router
-    #: fails. Set it to False to keep the given order.
+    #: Each connection tries `routers`, and the addresses of each name, in its own random order, so that clients spread
+    #: evenly, also after a router fails. Set it to False to keep the given order and the resolver's.
     shuffle_routers: bool = True
     vhost: str = "/"
     #: The credentials, required if the cluster has users.
     user: str = ""
     password: str = field(default="", repr=False)
     #: Returns the OAuth 2 token that replaces them. The router ends the session when the token expires, and the client
-    #: reconnects with the next one. Runs on the event loop for each connection attempt, so it must return quickly.
+    #: reconnects with the next one. Runs on a background thread for each connection attempt. If it raises an
+    #: exception, that attempt fails and the client tries again.
     token: Callable[[], str] | None = None
     #: A file of router public keys. Without it nothing is encrypted, not even the password. Key files are read again
     #: for each reconnect.
@@ -49,6 +61,15 @@ class Options:
     max_in_flight_bytes: int = 64 << 20
     #: Must not exceed the routers' limits.max_batch_messages.
     max_batch_messages: int = 1000
+    #: The callbacks run one at a time on the connection's event thread, also with asyncio. A call on the connection
+    #: that would wait fails there with NOT_ALLOWED. An exception in a callback is logged and ignored.
+    #:
+    #: Called when a session opens, when it is lost, and when the connection ends, with the error that caused this.
+    on_state: Callable[[ConnectionState, Error | None], object] | None = None
+    #: Called with the router and the reason after each failed connection attempt, including those of connect().
+    on_attempt_failed: Callable[[str, Error], object] | None = None
+    #: Called with the reason when the broker holds back publishes, and with None when that ends.
+    on_blocked: Callable[[str | None], object] | None = None
 
     def __post_init__(self) -> None:
         if not self.endpoints:

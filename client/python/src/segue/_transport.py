@@ -1,8 +1,10 @@
 """The ZeroMQ sockets and CURVE keys of a connection."""
 
+import _socket
 import itertools
 import math
 import os
+import re
 import socket as sockets
 import struct
 import sys
@@ -12,13 +14,12 @@ from pathlib import Path
 import zmq
 from zmq.utils.monitor import recv_monitor_message
 
-from ._core.protocol import log
 from ._options import Options
 
 _HANDSHAKE_FAILED = "the handshake failed; a key may be wrong, only one side encrypts, or the port is for TLS or MQTT"
 _OTHER_PROTOCOL = "this port is for AMQP or another protocol; use the router's ZeroMQ port, which is 5680 by default"
 _EVENTS = {
-    zmq.EVENT_CONNECT_RETRIED: "nothing is listening, or the host is unknown",
+    zmq.EVENT_CONNECT_RETRIED: "nothing is listening, or the host is unreachable",
     zmq.EVENT_DISCONNECTED: "the connection ended",
     zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL: _HANDSHAKE_FAILED,
     zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL: _HANDSHAKE_FAILED,
@@ -26,9 +27,22 @@ _EVENTS = {
 }
 # Limits how many messages are read before the driver attends to its other work.
 _MAX_MESSAGES_PER_READ = 256
-# The offset of tcpi_last_data_recv in Linux's struct tcp_info.
-_LAST_DATA_OFFSET = 52
+# The fields tcpi_last_data_recv and tcpi_bytes_received of Linux's struct tcp_info.
+_TCP_INFO = struct.Struct("52xI72xQ")
+# At least the size of the answer to a ping, also with encryption.
+_PONG_BYTES = 64
 _monitor_numbers = itertools.count()
+
+
+def resolve(endpoint: str) -> list[str]:
+    """Returns an endpoint for each address of a host name, because ZeroMQ would try only one. May block."""
+    if not (match := re.fullmatch(r"tcp://([^:;\[]+):(\d+)", endpoint)):
+        return [endpoint]
+    hosts = []
+    for family, _, _, _, address in sockets.getaddrinfo(match[1], None, type=sockets.SOCK_STREAM):
+        scope = f"%{address[-1]}" if family == sockets.AF_INET6 and address[-1] else ""
+        hosts.append(f"[{address[0]}{scope}]" if family == sockets.AF_INET6 else address[0])
+    return [f"tcp://{host}:{match[2]}" for host in dict.fromkeys(hosts)]
 
 
 def _read_keys(path: str | os.PathLike[str], kind: str) -> list[bytes]:
@@ -50,9 +64,9 @@ class Keys:
         self._routers: list[bytes] = []
         self._secret = b""
         self._failures: Counter[str] = Counter()
-        self._read()
+        self.read()
 
-    def _read(self) -> None:
+    def read(self) -> None:
         if self._options.router_key_file:
             self._routers = _read_keys(self._options.router_key_file, "public")
             # CURVE needs a key on both sides, even if the router admits any.
@@ -60,37 +74,36 @@ class Keys:
             self._secret = _read_keys(own, "secret")[0] if own else zmq.curve_keypair()[1]
 
     def apply(self, socket: "zmq.Socket[bytes]", endpoint: str) -> None:
-        try:
-            self._read()
-        except (OSError, ValueError) as error:
-            log.warning("keeping the previous keys: %s", error)  # the file may be in the middle of a rotation
         if self._routers:
             socket.curve_serverkey = self._routers[self._failures[endpoint] % len(self._routers)]
             socket.curve_publickey = zmq.curve_public(self._secret)
             socket.curve_secretkey = self._secret
 
-    def prefers_ipv6(self, endpoint: str) -> bool:
-        """Alternates after each round of keys, because ZeroMQ tries only one address of a host name."""
-        return "[" in endpoint or self._failures[endpoint] // max(len(self._routers), 1) % 2 == 0
-
     def try_next(self, endpoint: str) -> None:
-        """Selects another router key or address family for the next connection to `endpoint`."""
+        """Selects another router key for the next connection to `endpoint`."""
         self._failures[endpoint] += 1
 
 
 class Transport:
     """A DEALER socket for one session. Never blocks. Once the connection fails, `failure` holds the reason."""
 
-    def __init__(self, context: "zmq.Context[zmq.Socket[bytes]]", endpoint: str, keys: Keys) -> None:
+    def __init__(self, context: "zmq.Context[zmq.Socket[bytes]]", endpoint: str, keys: Keys, heartbeat: float):
         self.failure = ""
+        self._ping_interval = heartbeat / 2
+        self._sample: tuple[float, int] | None = None  # a time since the last message, and the bytes received by then
         self._endpoint = endpoint
         self._keys = keys
         self._established = False  # the handshake has succeeded
         self._answered = False
         self._descriptor: int | None = None  # of the connection, which ZeroMQ owns
         self._socket = context.socket(zmq.DEALER)
-        self._socket.ipv6 = keys.prefers_ipv6(endpoint)
+        self._socket.ipv6 = "[" in endpoint
         self._socket.sndhwm = 0  # the protocol's flow control limits the queue
+        # ZeroMQ's thread needs no GIL, so its pings and its reading keep the session alive during a job that holds it.
+        # A limit on the receive queue would stop that reading, and can abort libzmq 4.3 if pings are on.
+        self._socket.rcvhwm = 0
+        self._socket.heartbeat_ivl = round(self._ping_interval * 1000)
+        self._socket.heartbeat_timeout = self._socket.heartbeat_ttl = 0
         self._socket.reconnect_ivl = 60_000  # a session cannot continue on a new connection
         # Without a ZAP domain, ZeroMQ would take an answer in another protocol for its own version 1.
         self._socket.zap_domain = b"segue"
@@ -118,7 +131,7 @@ class Transport:
         try:
             for _ in range(_MAX_MESSAGES_PER_READ):
                 messages.append(self._socket.recv_multipart(zmq.NOBLOCK))
-                self._answered = True
+                self._answered, self._sample = True, None
         except zmq.Again:
             # Report a failure only after the last message, which may be a Close with the router's reason.
             if event_pending:
@@ -136,19 +149,29 @@ class Transport:
         else:
             self.failure = _EVENTS[message["event"]]
 
-    def silence(self) -> float:
-        """Returns the seconds since the last byte arrived, even of an incomplete message. Infinite if unknown."""
+    def last_progress(self, now: float, is_overdue: bool) -> float:
+        """Returns when a part of an incomplete message last arrived, or minus infinity if that is unknown.
+
+        Answers to pings do not count, because a router that hangs may still send them. Telling them apart takes two
+        calls. If the session `is_overdue` at the first call, any byte counts.
+        """
         if self._descriptor is None or sys.platform != "linux":
-            return math.inf
+            return -math.inf
         try:
-            borrowed = sockets.socket(fileno=self._descriptor)
+            borrowed = _socket.socket(fileno=self._descriptor)  # gevent does not replace this class
             try:
-                info = borrowed.getsockopt(sockets.IPPROTO_TCP, sockets.TCP_INFO, _LAST_DATA_OFFSET + 4)
+                info = borrowed.getsockopt(sockets.IPPROTO_TCP, sockets.TCP_INFO, _TCP_INFO.size)
             finally:
                 borrowed.detach()
-        except OSError:  # not TCP, or already closed
-            return math.inf
-        return int(struct.unpack_from("I", info, _LAST_DATA_OFFSET)[0]) / 1000
+            silence_ms, received = _TCP_INFO.unpack(info)
+        except (OSError, struct.error):  # not TCP, or already closed
+            return -math.inf
+        if self._sample:
+            pings = (now - self._sample[0]) / self._ping_interval + 2
+            if received - self._sample[1] <= pings * _PONG_BYTES:
+                return -math.inf
+        counts, self._sample = self._sample or is_overdue, (now, received)
+        return now - silence_ms / 1000 if counts else -math.inf
 
     def close(self, linger_ms: int = 0) -> None:
         if not self._answered:

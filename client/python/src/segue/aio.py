@@ -2,31 +2,35 @@
 
 import contextlib
 import dataclasses
+import itertools
 import math
 import time
-from collections.abc import AsyncIterator
-from typing import Self
+from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
+from typing import Any, Self
 
 from ._core.calls import REPLY_QUEUE, Call
-from ._core.consumers import Subscription, unpack
+from ._core.consumers import GAP, Message, Subscription, unpack
 from ._core.protocol import log
-from ._core.publishes import Confirmation
+from ._core.rejections import Confirmation, Publisher, Wait
 from ._core.requests import Request
+from ._core.window import Window
 from ._delivery import Delivery
-from ._driver import Driver, TaskWaiter
+from ._driver import Driver, run_callback
 from ._errors import Error, ErrorCode
+from ._hosts import Flag, TaskWaiter
 from ._options import Options, with_arguments_of
 from ._values import DeclaredQueue, Properties, QueueStatus, Table, encode_header, encode_table
 from .v1 import client_pb2 as pb
-from .v1 import types_pb2
 
 __all__ = ["Connection", "Consumer", "connect"]
 
 # How long a `with` block that is left by an exception waits for confirms.
 _ABORT_TIMEOUT = 2.0
 
+Body = bytes | bytearray | memoryview | str
 
-def _to_bytes(body: bytes | str) -> bytes:
+
+def _to_bytes(body: Body) -> bytes:
     if isinstance(body, str):
         return body.encode()
     # A mutable buffer is copied, because the message may be resent later.
@@ -53,6 +57,7 @@ class Connection:
         self._driver = driver
         self._core = driver.core
         self._closing = False
+        self._call_ids = itertools.count(1)
 
     @classmethod
     async def _open(cls, driver: Driver) -> Self:
@@ -60,6 +65,8 @@ class Connection:
         try:
             if not await driver.wait(core.opened, lambda: core.open_session, driver.options.connect_timeout):
                 raise Error(ErrorCode.DISCONNECTED, f"cannot connect to any router: {core.routers.describe_errors()}")
+            if driver.options.on_state:
+                await driver.flush_events()
         except BaseException:
             await driver.stop()
             raise
@@ -68,24 +75,33 @@ class Connection:
     @property
     def router(self) -> str | None:
         """The endpoint of the current router, or None while there is no session."""
-        with self._driver.lock:
-            session = self._core.open_session
-            return session.endpoint if session and not self._core.error else None
+        session = self._core.open_session
+        return session.endpoint if session and not self._core.error and not self._driver.is_inherited else None
 
-    async def close(self, timeout: float | None = None) -> None:
+    # A method that needs to know its caller is a plain function that returns a coroutine, because asyncio.wait_for()
+    # and asyncio.gather() run that coroutine in another task.
+
+    def close(self, timeout: float | None = None) -> Coroutine[Any, Any, None]:
         """Waits for outstanding confirms, closes the consumers, sends their settlements and disconnects.
 
-        Raises the error of wait_for_confirms(), after disconnecting. Closing again has no effect.
+        After disconnecting, raises TIMEOUT if messages are unconfirmed, or a rejection that nobody has seen. Closing
+        again has no effect, and neither has closing in the child of a fork.
         """
+        return self._close(self._driver.caller(), timeout)
+
+    async def _close(self, caller: Publisher, timeout: float | None) -> None:
         driver = self._driver
         deadline = self._deadline(timeout)
-        with driver.lock:
-            if self._closing:
-                return
-            self._closing = True
+        if driver.is_inherited or self._closing:
+            return
+        driver.check_may_wait()
+        was_closing, self._closing = self._closing, True
+        if was_closing:
+            return
         try:
             try:
-                await self.wait_for_confirms(timeout)
+                self._core.publishes.seal()
+                await self._wait_for_confirms(caller, timeout, closing=True)
             except Error:
                 driver.exit_warning.cancel()  # the error informs the application
                 raise
@@ -96,15 +112,10 @@ class Connection:
             await driver.stop()
 
     async def _close_consumers(self, deadline: float) -> None:
-        with self._driver.lock:
-            consumers = [Consumer(self, subscription) for subscription in self._core.consumers.subscriptions()]
-        for consumer in consumers:
-            consumer._cancel()
-        for consumer in consumers:
-            await consumer.close(deadline - time.monotonic())
-        with self._driver.lock:
-            flush = self._core.consumers.flush()
-        if flush:
+        driver, consumers = self._driver, self._core.consumers
+        for subscription in await driver.evaluate(consumers.cancel_all, deadline - time.monotonic()) or []:
+            await driver.wait(subscription.changed, lambda: subscription.ended, deadline - time.monotonic())
+        if flush := await driver.evaluate(consumers.flush, deadline - time.monotonic()):
             await self._answer(flush, deadline - time.monotonic())
 
     async def __aenter__(self) -> Self:
@@ -215,68 +226,103 @@ class Connection:
 
     # Publishing
 
-    async def publish(
+    def publish(
         self,
         routing_key: str,
-        body: bytes | str,
+        body: Body,
         *,
         exchange: str = "",
         properties: Properties | None = None,
         mandatory: bool = False,
         timeout: float | None = None,
-    ) -> Confirmation:
+    ) -> Coroutine[Any, Any, Confirmation]:
         """Queues a message for sending, and returns without waiting for its confirm. A str is encoded as UTF-8.
 
         The default exchange routes to the queue named `routing_key`. A message that matches no queue is confirmed and
         discarded, unless it is `mandatory`; it then fails with NO_ROUTE. Waits while too many messages are
         unconfirmed, and after `timeout` raises WINDOW_FULL without publishing.
         """
-        body = _to_bytes(body)
         header = encode_header(exchange, routing_key, mandatory, properties)
+        return self._publish(header, _to_bytes(body), self._driver.caller(), timeout)
+
+    async def _publish(self, header: bytes, body: bytes, caller: Publisher, timeout: float | None) -> Confirmation:
         driver = self._driver
-        with driver.lock:
-            confirmation = self._add(header, body)
-        if not confirmation:
-            confirmation = await self._add_when_possible(header, body, timeout)
-        driver.wake()
-        return confirmation
-
-    def _add(self, header: bytes, body: bytes) -> Confirmation | None:
+        if time.monotonic() >= driver.pause_at:
+            await driver.pause()
         self._check_open()
-        return self._core.publishes.add(header, body)
+        added = self._core.publishes.add(header, body, caller) or await self._add_later(header, body, caller, timeout)
+        driver.wake()
+        return added
 
-    async def _add_when_possible(self, header: bytes, body: bytes, timeout: float | None) -> Confirmation:
-        if added := await self._driver.wait(self._core.publishes.changed, lambda: self._add(header, body), timeout):
+    async def _add_later(self, header: bytes, body: bytes, caller: Publisher, timeout: float | None) -> Confirmation:
+        def add() -> Confirmation | None:
+            self._check_open()
+            return self._core.publishes.add(header, body, caller)
+
+        if added := await self._driver.wait(self._core.publishes.changed, add, timeout):
             return added
         raise self._timeout("too many messages are unconfirmed, so this one was not published", ErrorCode.WINDOW_FULL)
 
-    async def wait_for_confirms(self, timeout: float | None = None) -> None:
-        """Waits until every message published so far is confirmed or rejected.
+    def publish_confirmed(
+        self,
+        routing_key: str,
+        body: Body,
+        *,
+        exchange: str = "",
+        properties: Properties | None = None,
+        mandatory: bool | None = None,
+        timeout: float | None = None,
+    ) -> Coroutine[Any, Any, None]:
+        """Publishes a message, and waits until it is confirmed. Raises the reason if it is rejected.
 
-        Raises the first rejection since the previous call, unless wait_for_confirm() has already raised it. After
-        TIMEOUT, the client keeps trying to send the messages.
+        `mandatory` defaults to True for the default exchange, so a missing queue raises NO_ROUTE. After TIMEOUT, the
+        client keeps trying to send the message.
         """
-        publishes = self._core.publishes
-        end = publishes.next_seq
-        if not await self._driver.wait(publishes.changed, lambda: publishes.settled_below >= end, timeout):
-            raise self._timeout(f"unconfirmed messages, which may or may not have been enqueued: {len(publishes)}")
-        with self._driver.lock:
-            if rejection := publishes.take_rejection():
-                raise rejection
+        header = encode_header(exchange, routing_key, not exchange if mandatory is None else mandatory, properties)
+        return self._publish_confirmed(header, _to_bytes(body), self._driver.caller(), timeout)
 
-    async def wait_for_confirm(self, confirmation: Confirmation, timeout: float | None = None) -> None:
-        """Waits until one message is confirmed. Raises the reason if it is rejected."""
-        with self._driver.lock:
-            changed = self._core.publishes.watch(confirmation)
+    async def _publish_confirmed(self, header: bytes, body: bytes, caller: Publisher, timeout: float | None) -> None:
+        deadline = self._deadline(timeout)
+        self._driver.check_may_wait()
+        confirmation = await self._publish(header, body, caller, timeout)
+        await self._wait_for_confirm(confirmation, caller, deadline - time.monotonic())
+
+    def wait_for_confirms(self, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+        """Waits until every message published so far, by any thread or task, is confirmed or rejected.
+
+        Raises the first rejection of the caller's own messages that has not been raised to it yet. Otherwise raises a
+        rejection that nobody has seen, unless its publisher is waiting too. After TIMEOUT, the client keeps trying to
+        send the messages.
+        """
+        return self._wait_for_confirms(self._driver.caller(), timeout)
+
+    async def _wait_for_confirms(self, caller: Publisher, timeout: float | None, closing: bool = False) -> None:
+        publishes, wait = self._core.publishes, Wait(caller)
+        last = publishes.last_seq
         try:
-            if not await self._driver.wait(changed, lambda: confirmation.done, timeout):
-                raise self._timeout(f"message {confirmation.seq} is unconfirmed, and may or may not have been enqueued")
-        except BaseException:
-            with self._driver.lock:
-                self._core.publishes.unwatch(confirmation)
-            raise
-        if confirmation.error:
-            raise confirmation.error.copy()
+            publishes.rejections.waits.add(wait)
+            if not await self._driver.wait(publishes.changed, lambda: publishes.settled_below > last, timeout):
+                raise self._timeout(f"unconfirmed messages, which may or may not have been enqueued: {len(publishes)}")
+            if rejection := publishes.rejections.report(wait, closing):
+                raise rejection.copy()
+        finally:
+            publishes.rejections.waits.discard(wait)
+
+    def wait_for_confirm(self, confirmation: Confirmation, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+        """Waits until one message is confirmed. Raises the reason if it is rejected."""
+        return self._wait_for_confirm(confirmation, self._driver.caller(), timeout)
+
+    async def _wait_for_confirm(self, message: Confirmation, caller: Publisher, timeout: float | None) -> None:
+        publishes, wait = self._core.publishes, Wait(caller, message)
+        try:
+            publishes.rejections.waits.add(wait)
+            if not await self._driver.wait(publishes.watch(message), lambda: message.done, timeout):
+                raise self._timeout(f"message {message.seq} is unconfirmed, and may or may not have been enqueued")
+            if message.error:
+                publishes.rejections.report_one(message, caller)
+                raise message.error.copy()
+        finally:
+            publishes.rejections.waits.discard(wait)
 
     # Consuming
 
@@ -284,7 +330,7 @@ class Connection:
         self,
         queue: str,
         *,
-        prefetch: int = 500,
+        prefetch: int | None = None,
         prefetch_bytes: int = 0,
         no_ack: bool = False,
         exclusive: bool = False,
@@ -294,15 +340,16 @@ class Connection:
     ) -> "Consumer":
         """Subscribes to a queue.
 
-        `prefetch` and `prefetch_bytes` limit the unsettled deliveries; 0 means unlimited. With `no_ack`, the broker
-        removes each message when it sends it, so a crash, a lost connection or closing the consumer loses messages.
+        `prefetch` and `prefetch_bytes` limit the unsettled deliveries; 0 means unlimited. The default prefetch adapts
+        to about one second of the consumer's work, from 1 to 500 messages. With `no_ack`, the broker removes each
+        message when it sends it, so a crash, a lost connection or closing the consumer loses messages.
 
         The argument "x-stream-offset" selects the start in a stream. With "x-stream-automatic-offset-tracking", the
         stream stores the position under `tag`.
         """
         consume = pb.Consume(
             queue=queue,
-            prefetch_count=prefetch,
+            prefetch_count=prefetch or 0,
             prefetch_bytes=prefetch_bytes,
             no_ack=no_ack,
             exclusive=exclusive,
@@ -310,22 +357,50 @@ class Connection:
             arguments=encode_table(arguments),
             tag=tag,
         )
-        with self._driver.lock:
-            self._check_open()
-            subscription = self._core.consumers.subscribe(consume)
-        try:
-            await self._until_active(subscription, None)
-        except BaseException:
-            Consumer(self, subscription)._cancel()
-            raise
-        return Consumer(self, subscription)
+        window = Window() if prefetch is None and not no_ack else None
+        return await self._subscribe(Consumer(self, Subscription(consume, window)))
 
-    async def _until_active(self, subscription: Subscription, timeout: float | None) -> None:
-        self._driver.wake()
-        if not await self._driver.wait(
-            subscription.changed, lambda: subscription.active or subscription.ended, timeout
-        ):
-            raise self._timeout(f"the subscription to '{subscription.consume.queue}' was not accepted in time")
+    async def consume_exchange(
+        self,
+        exchange: str,
+        keys: str | Sequence[str] = "#",
+        *,
+        arguments: Table | None = None,
+        queue_arguments: Table | None = None,
+        on_gap: Callable[[], object] | None = None,
+    ) -> "Consumer":
+        """Subscribes to the messages of an exchange that match `keys` or `arguments`, like a ZeroMQ SUB socket.
+
+        Each session gets a temporary queue with `queue_arguments`, and its deliveries need no acknowledgement. Messages
+        are missed during a reconnect. receive() then calls the plain function `on_gap`, between the messages from
+        before and after, or else logs a warning. Raises NOT_FOUND if the exchange does not exist. If it is missing
+        after a reconnect, the client keeps trying.
+        """
+        keys, table = [keys] if isinstance(keys, str) else keys, encode_table(arguments)
+        if not keys:
+            raise ValueError("keys is empty; specify at least one binding key")
+        subscription = Subscription(
+            pb.Consume(no_ack=True, cancel_on_restart=True),
+            declare=pb.QueueDeclare(exclusive=True, arguments=encode_table(queue_arguments)),
+            bindings=[pb.Bind(exchange=exchange, routing_key=key, arguments=table) for key in keys],
+        )
+        return await self._subscribe(Consumer(self, subscription, on_gap))
+
+    async def _subscribe(self, consumer: "Consumer") -> "Consumer":
+        self._check_open()
+        self._driver.check_may_wait()
+        try:
+            self._driver.post(self._core.consumers.subscribe, consumer._subscription)
+            await self._until_active(consumer._subscription)
+        except BaseException:
+            consumer._cancel()
+            raise
+        return consumer
+
+    async def _until_active(self, subscription: Subscription) -> None:
+        if not await self._driver.wait(subscription.changed, lambda: subscription.active or subscription.ended, None):
+            source = subscription.bindings[0].exchange if subscription.bindings else subscription.consume.queue
+            raise self._timeout(f"the subscription to '{source}' was not accepted in time")
         if subscription.error:
             raise subscription.error.copy()
 
@@ -340,37 +415,38 @@ class Connection:
             release_if_abandoned(request)
 
         def release_if_abandoned(request: Request) -> None:
-            if request.abandoned and messages:
-                core.consumers.settle(messages.pop(), types_pb2.OUTCOME_RELEASE)
+            if request.abandoned:
+                core.consumers.release_unseen(messages)
 
         frame = pb.ClientFrame(request=pb.Request(get=pb.Get(queue=queue, no_ack=no_ack)))
-        request = self._submit(Request(frame, on_done=on_done))
+        request = Request(frame, on_done=on_done)
         try:
-            await self._answer(request, None)
+            await self._perform(request, core.requests.submit)
+            return Delivery(self._driver, messages[0]) if messages else None
         except BaseException:
-            with self._driver.lock:
-                release_if_abandoned(request)
-            self._driver.wake()
+            self._driver.post(core.requests.abandon, request)
+            self._driver.post(release_if_abandoned, request)
             raise
-        return Delivery(self._driver, messages[0]) if messages else None
 
     async def ack_confirmed(self, delivery: Delivery, timeout: float | None = None) -> None:
         """Acknowledges a delivery, and waits until that is durable. The message is then never redelivered."""
-        with self._driver.lock:
-            self._check_open()
-            delivery._mark(settled=True)
-            if not delivery._message.tag:
-                return
-            request = self._core.consumers.confirmed_ack(delivery._message)
+        self._check_open()
+        delivery._check_unsettled()
+        if not delivery._message.tag:
+            return delivery.ack()
+        self._driver.check_may_wait()
+        request = Request(pb.ClientFrame(), session_only=True)
         # Unlike other requests, this one is still sent after a timeout, or the message would stay unsettled.
-        await self._wait_for_answer(request, timeout)
+        delivery._driver.post(delivery._driver.core.consumers.confirmed_ack, delivery._message, request)
+        delivery._settled = True
+        await self._answer(request, timeout)
 
     # Request and reply
 
     async def call(
         self,
         routing_key: str,
-        body: bytes | str,
+        body: Body,
         *,
         exchange: str = "",
         properties: Properties | None = None,
@@ -380,64 +456,51 @@ class Connection:
 
         Sets the properties `reply_to` and `correlation_id`. Raises NO_ROUTE if the request matches no queue, and
         DISCONNECTED if the session ends before the reply. After that or TIMEOUT, the request may still be processed.
+        During an outage, the request is held back until the client has reconnected.
         """
         driver, calls = self._driver, self._core.calls
-        deadline = self._deadline(timeout)
-        with driver.lock:
-            self._check_open()
-            replies, call_id = calls.reply_subscription(), calls.next_id()
+        self._check_open()
+        driver.check_may_wait()
+        call_id = str(next(self._call_ids))
         properties = dataclasses.replace(properties or Properties(), reply_to=REPLY_QUEUE, correlation_id=call_id)
-        header = encode_header(exchange, routing_key, True, properties)
-        data = _to_bytes(body)
-
-        def start() -> Call | None:
-            if not replies.active:
-                raise Error(ErrorCode.DISCONNECTED, "the connection was lost before the request was sent")
-            if confirmation := self._add(header, data):
-                calls.pending[call_id] = Call(confirmation, self._core.publishes.watch(confirmation))
-            return calls.pending.get(call_id)
-
-        await self._until_active(replies, timeout)
-        call = await driver.wait(self._core.publishes.changed, start, deadline - time.monotonic())
-        if not call:
-            raise self._timeout("too many messages are unconfirmed, so the request was not sent", ErrorCode.WINDOW_FULL)
-        driver.wake()
+        call = Call(call_id, encode_header(exchange, routing_key, True, properties), _to_bytes(body))
         try:
-            await driver.wait(call.changed, call.is_done, deadline - time.monotonic())
+            driver.post(calls.start, call)
+            await driver.wait(call.changed, call.is_done, timeout)
         finally:
-            with driver.lock:
-                calls.pending.pop(call_id, None)
+            if not call.reply:
+                driver.post(calls.forget, call)
         if call.reply:
             return Delivery(driver, call.reply)
-        raise call.error or self._timeout(f"no reply from '{routing_key}' arrived in time")
+        if error := call.error:
+            raise error.copy()
+        raise self._timeout(f"no reply from '{routing_key}' arrived in time")
 
-    async def reply(self, request: Delivery, body: bytes | str, properties: Properties | None = None) -> Confirmation:
+    def reply(
+        self, request: Delivery, body: Body, properties: Properties | None = None
+    ) -> Coroutine[Any, Any, Confirmation]:
         """Publishes the reply to a request. Does not settle the request."""
         if not request.properties.reply_to:
             raise ValueError("the message has no reply_to property, so it cannot be answered")
         properties = dataclasses.replace(properties or Properties(), correlation_id=request.properties.correlation_id)
-        return await self.publish(request.properties.reply_to, body, properties=properties)
+        return self.publish(request.properties.reply_to, body, properties=properties)
 
     # Helpers
 
     async def _request(self, operation: pb.Request) -> pb.Reply:
-        return await self._answer(self._submit(Request(pb.ClientFrame(request=operation))), None)
+        return await self._perform(Request(pb.ClientFrame(request=operation)), self._core.requests.submit)
 
-    def _submit(self, request: Request) -> Request:
-        with self._driver.lock:
-            self._check_open()
-            return self._core.requests.submit(request)
-
-    async def _answer(self, request: Request, timeout: float | None) -> pb.Reply:
+    async def _perform(self, request: Request, submit: Callable[[Request], object]) -> pb.Reply:
+        self._check_open()
+        self._driver.check_may_wait()
         try:
-            return await self._wait_for_answer(request, timeout)
+            self._driver.post(submit, request)
+            return await self._answer(request, None)
         except BaseException:
-            with self._driver.lock:
-                self._core.requests.abandon(request)
+            self._driver.post(self._core.requests.abandon, request)
             raise
 
-    async def _wait_for_answer(self, request: Request, timeout: float | None) -> pb.Reply:
-        self._driver.wake()
+    async def _answer(self, request: Request, timeout: float | None) -> pb.Reply:
         if not await self._driver.wait(request.changed, lambda: request.done, timeout):
             raise self._timeout("the router did not answer in time; the operation may or may not have taken effect")
         if request.error:
@@ -445,6 +508,7 @@ class Connection:
         return request.reply
 
     def _check_open(self) -> None:
+        self._driver.check_process()
         if self._core.error:
             raise self._core.error.copy()
         if self._closing:
@@ -454,53 +518,90 @@ class Connection:
         return time.monotonic() + (self._driver.options.timeout if timeout is None else timeout)
 
     def _timeout(self, text: str, code: int = ErrorCode.TIMEOUT) -> Error:
-        with self._driver.lock:
-            if not self._core.open_session:
-                text += f" (not connected: {self._core.routers.describe_errors()})"
+        if not self._core.open_session:
+            text += f" (not connected: {self._core.routers.describe_errors()})"
         return Error(code, text)
 
 
 class Consumer:
     """A subscription, which resumes after a reconnect. Iterating yields deliveries until it is closed."""
 
-    def __init__(self, connection: Connection, subscription: Subscription) -> None:
+    def __init__(self, connection: Connection, subscription: Subscription, on_gap: Callable[[], object] | None = None):
         self._connection = connection
         self._driver = connection._driver
         self._subscription = subscription
+        self._on_gap = on_gap
+        self._ready: Flag | None = None
+        self._empty_version = -1  # the last version of the buffer that the window knows was found empty
 
     async def receive(self, timeout: float = math.inf) -> Delivery | None:
         """Returns the next delivery, or None after `timeout` seconds or once the consumer is closed.
 
         Raises Error if the broker ends the subscription, for example NOT_FOUND if the queue is deleted.
         """
-        subscription, consumers = self._subscription, self._driver.core.consumers
+        driver, now = self._driver, time.monotonic()
+        driver.check_process()
+        if now >= driver.pause_at:
+            await driver.pause()
+        while True:
+            message = self._take() or await driver.wait(
+                self._subscription.changed, self._take, now + timeout - time.monotonic()
+            )
+            if not isinstance(message, Message):
+                return None
+            if message.header is not GAP:
+                return Delivery(driver, message)
+            if self._on_gap:
+                run_callback(self._on_gap)
+            else:
+                exchange = self._subscription.bindings[0].exchange
+                log.warning("the subscriber to exchange '%s' has resubscribed, and may have missed messages", exchange)
 
-        def take() -> Delivery | bool:
-            if subscription.closing:
-                return True
-            if message := consumers.take(subscription):
-                return Delivery(self._driver, message)
-            if subscription.error:
-                raise subscription.error.copy()
-            return False
+    def _take(self) -> Message | bool:
+        """Returns a message, or True if the consumer is closed, or False if the caller has to wait."""
+        subscription, driver = self._subscription, self._driver
+        if subscription.stopped:
+            return True
+        # Both are read first, because the I/O thread changes them after the buffer.
+        version, error = subscription.version, subscription.error
+        if message := subscription.take():
+            if subscription.unreported_tag and subscription.has_room():
+                driver.post(driver.core.consumers.report_received, subscription)
+            return message
+        if error:
+            raise error.copy()
+        if subscription.window and version != self._empty_version:
+            driver.post(driver.core.consumers.on_empty, subscription, version)
+            self._empty_version = version
+        if self._ready:
+            try:
+                self._ready.clear()
+            finally:
+                if subscription.is_ready or driver.stopped:
+                    self._ready.set()
+        return False
 
-        result = await self._driver.wait(subscription.changed, take, timeout)
-        if consumers.has_output:
-            self._driver.wake()
-        return result if isinstance(result, Delivery) else None
+    def fileno(self) -> int:
+        """Returns a descriptor for poll(), zmq.Poller or an event loop. Do not read or close it.
+
+        It becomes readable when receive() would not wait, and stays so until receive(0) has found nothing.
+        """
+        self._driver.check_process()
+        if not self._ready:
+            flag, subscription = Flag(), self._subscription
+            if not self._ready:  # another thread may have come first
+                self._ready, subscription.on_ready = flag, flag.set
+                if subscription.is_ready or self._driver.stopped or (subscription.window and subscription.held):
+                    flag.set()
+        return self._ready.fileno()
 
     async def set_prefetch(self, prefetch: int, prefetch_bytes: int = 0) -> None:
-        """Changes the limits on unsettled deliveries."""
-        subscription, connection = self._subscription, self._connection
-        await connection._until_active(subscription, None)
-        with self._driver.lock:
-            subscription.consume.prefetch_count, subscription.consume.prefetch_bytes = prefetch, prefetch_bytes
-            if not subscription.number:
-                return  # the limits apply when the consumer resumes
-            qos = pb.Qos(consumer=subscription.number, prefetch_count=prefetch, prefetch_bytes=prefetch_bytes)
-            request = Request(pb.ClientFrame(request=pb.Request(qos=qos)), session_only=True)
-            self._driver.core.requests.submit(request)
-        await connection._answer(request, None)
+        """Changes the limits on unsettled deliveries. The prefetch then no longer adapts."""
+        subscription, consumers = self._subscription, self._driver.core.consumers
+        qos = pb.Qos(prefetch_count=prefetch, prefetch_bytes=prefetch_bytes)
+        request = Request(pb.ClientFrame(request=pb.Request(qos=qos)), session_only=True)
+        await self._connection._until_active(subscription)
+        await self._connection._perform(request, lambda _: consumers.set_prefetch(subscription, request))
 
     async def close(self, timeout: float | None = None) -> None:
         """Unsubscribes, and releases the prefetched messages. Deliveries already received can still be settled."""
@@ -510,9 +611,9 @@ class Consumer:
             await self._driver.wait(self._subscription.changed, lambda: self._subscription.ended, timeout)
 
     def _cancel(self) -> None:
-        with self._driver.lock:
-            self._driver.core.consumers.cancel(self._subscription)
-        self._driver.wake()
+        if not self._driver.is_inherited:
+            self._driver.post(self._driver.core.consumers.cancel, self._subscription)
+            self._subscription.stopped = True
 
     async def __aiter__(self) -> AsyncIterator[Delivery]:
         while delivery := await self.receive():

@@ -1,10 +1,11 @@
-import itertools
-from dataclasses import dataclass
+from collections import OrderedDict
+from dataclasses import dataclass, field
 
 from .._errors import Error, ErrorCode
 from ..v1 import client_pb2 as pb
 from .consumers import Consumers, Message, Subscription
-from .publishes import Confirmation
+from .publishes import Publishes
+from .rejections import Confirmation
 from .signal import Signal
 
 REPLY_QUEUE = "amq.reply-to"
@@ -14,48 +15,69 @@ REPLY_QUEUE = "amq.reply-to"
 class Call:
     """A request message that awaits its reply."""
 
-    confirmation: Confirmation
-    changed: Signal
+    id: str
+    header: bytes
+    body: bytes
+    changed: Signal = field(default_factory=Signal)
+    #: Set once the request has been published.
+    confirmation: Confirmation | None = None
     reply: Message | None = None
-    disconnected: bool = False
+    failure: Error | None = None
 
     @property
     def error(self) -> Error | None:
-        if self.disconnected:
-            return Error(ErrorCode.DISCONNECTED, "the connection was lost; the request may still be processed")
-        return self.confirmation.error if self.confirmation.done else None
+        return self.failure or (self.confirmation.error if self.confirmation and self.confirmation.done else None)
 
     def is_done(self) -> bool:
         return bool(self.reply or self.error)
 
 
 class Calls:
-    """Matches the messages of the session's reply queue with calls, by correlation id."""
+    """Publishes requests while the session has a reply queue, and matches replies with them by correlation id."""
 
-    def __init__(self, consumers: Consumers) -> None:
-        self.pending: dict[str, Call] = {}
+    def __init__(self, consumers: Consumers, publishes: Publishes) -> None:
         self._consumers = consumers
-        self._ids = itertools.count(1)
+        self._publishes = publishes
+        self._unsent: OrderedDict[str, Call] = OrderedDict()
+        self._pending: dict[str, Call] = {}
         self._replies: Subscription | None = None
 
-    def next_id(self) -> str:
-        return str(next(self._ids))
-
-    def reply_subscription(self) -> Subscription:
+    def start(self, call: Call) -> None:
         if not self._replies or self._replies.ended:
-            self._replies = self._consumers.subscribe(pb.Consume(queue=REPLY_QUEUE, no_ack=True))
-        return self._replies
+            self._replies = Subscription(pb.Consume(queue=REPLY_QUEUE, no_ack=True))
+            self._consumers.subscribe(self._replies)
+        self._unsent[call.id] = call
+
+    def forget(self, call: Call) -> None:
+        self._unsent.pop(call.id, None)
+        self._pending.pop(call.id, None)
+
+    def send(self) -> None:
+        if self._replies and self._replies.error:
+            self._fail(self._unsent, self._replies.error)
+        while self._unsent and self._replies and self._replies.active:
+            call = next(iter(self._unsent.values()))
+            if not (confirmation := self._publishes.add(call.header, call.body, None)):
+                return
+            confirmation._changed, call.confirmation = call.changed, confirmation
+            self._pending[call.id] = self._unsent.pop(call.id)
 
     def dispatch(self) -> None:
         """Completes the calls whose replies have arrived. Discards late and duplicate replies."""
-        while self._replies and (message := self._consumers.take(self._replies)):
-            if call := self.pending.pop(message.header.properties.correlation_id, None):
+        while self._replies and (message := self._replies.take()):
+            self._consumers.report_received(self._replies)
+            if call := self._pending.pop(message.header.properties.correlation_id, None):
                 call.reply = message
                 call.changed.fire()
 
     def end_session(self) -> None:
         # The reply queue was deleted with the session, so no reply can arrive.
-        for call in self.pending.values():
-            call.disconnected = True
+        text = "the connection was lost; the request may still be processed"
+        self._fail(self._pending, Error(ErrorCode.DISCONNECTED, text))
+
+    @staticmethod
+    def _fail(calls: dict[str, Call], error: Error) -> None:
+        for call in calls.values():
+            call.failure = error
             call.changed.fire()
-        self.pending.clear()
+        calls.clear()

@@ -1,5 +1,8 @@
+import contextlib
 import itertools
+import math
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -10,10 +13,13 @@ from .publishes import MESSAGE_COST
 from .requests import Request, Requests
 from .session import Session
 from .signal import Signal
+from .window import MAX_WINDOW, Window
 
 # While a consumer has more than this buffered, it withholds Received, and the router stops delivering.
 _BUFFER_BYTES = 4 << 20
-_RESUBSCRIBE_BACKOFF = 0.2
+_RETRY_BACKOFF = 0.2
+# Longer, because each attempt declares and deletes a queue.
+_EXCHANGE_RETRY_BACKOFF = 1.0
 # Keeps a Settle frame below the smallest frame limit, 64 KiB.
 _MAX_RANGES_PER_FRAME = 1000
 _TRANSIENT = {ErrorCode.SHARD_UNAVAILABLE, ErrorCode.CATALOG_UNAVAILABLE, ErrorCode.TIMEOUT, ErrorCode.SHARD_BLOCKED}
@@ -31,6 +37,13 @@ class Message:
     redelivered: bool
     delivery_count: int
     offset: int | None
+    #: The cost of all messages that its subscription has buffered before it.
+    position: int = 0
+    settled: bool = False
+
+
+#: The header of a placeholder that marks where a subscriber to an exchange may have missed messages.
+GAP = types_pb2.MessageHeader()
 
 
 def unpack(session: Session, consumer: int, tag: int, batch: types_pb2.DeliveryBatch, bodies: bytes) -> list[Message]:
@@ -55,84 +68,181 @@ class Subscription:
     """A consumer. It outlives sessions, and gets a new number each time that it subscribes."""
 
     consume: pb.Consume
+    #: The default prefetch, or None if the application has chosen one.
+    window: Window | None = None
+    #: For a subscriber to an exchange: the queue that each session declares, and its bindings.
+    declare: pb.QueueDeclare | None = None
+    bindings: list[pb.Bind] = field(default_factory=list)
     #: The number that the current session knows it by, or 0.
     number: int = 0
     #: Whether the router has accepted `number`, and whether a router has ever accepted the subscription.
     active: bool = False
     established: bool = False
+    #: Any thread may set this, so that no further message is handed out.
+    stopped: bool = False
     closing: bool = False
     ended: bool = False
     #: Set if the broker ended the subscription.
     error: Error | None = None
+    #: The application takes messages from the left. The I/O thread adds and withdraws them on the right.
     buffer: deque[Message] = field(default_factory=deque)
-    buffer_bytes: int = 0
+    end_position: int = 0
+    #: Increases after each change of the buffer by the I/O thread.
+    version: int = 0
+    #: The number of this session's deliveries that are buffered or held by the application.
+    unsettled: int = 0
     unreported_tag: int = 0
-    #: In a stream, the offset of the first message that the application has not taken.
+    #: In a stream, the offset that follows the buffer.
     next_offset: int | None = None
+    #: The prefetch that the router has accepted, and the earliest time for the next automatic Qos.
+    limit: int = 1
+    qos_at: float = 0
+    retry_at: float = 0
+    #: Until this time, an earlier session may still hold the queue for this consumer.
+    locked_until: float = -math.inf
     changed: Signal = field(default_factory=Signal)
+    #: Called whenever a receive would not wait. Must not block.
+    on_ready: Callable[[], None] | None = None
+
+    @property
+    def is_ready(self) -> bool:
+        return bool(self.buffer or self.stopped or self.error)
+
+    @property
+    def held(self) -> int:
+        return self.unsettled - len(self.buffer)
+
+    def take(self) -> Message | None:
+        """Any thread. Removes the oldest message from the buffer."""
+        while True:
+            try:
+                message = self.buffer.popleft()
+            except IndexError:
+                return None
+            if not (message.tag and message.session.ended):
+                return message
+
+    def has_room(self) -> bool:
+        """Any thread. Returns True if the buffer is small enough for further deliveries."""
+        try:
+            return self.end_position - self.buffer[0].position <= _BUFFER_BYTES
+        except IndexError:
+            return True
+
+    def put(self, messages: list[Message]) -> None:
+        position = self.end_position
+        for message in messages:
+            message.position = position
+            position += len(message.body) + MESSAGE_COST
+        self.end_position = position
+        self.buffer += messages
+        self.notify()
+
+    def withdraw(self, count: float = math.inf, keep: int = 0) -> list[Message]:
+        """Removes up to `count` of the newest messages, but leaves `keep`. Returns them in their order."""
+        messages: list[Message] = []
+        with contextlib.suppress(IndexError):  # the application has taken the rest
+            while len(messages) < count and len(self.buffer) > keep:
+                messages.append(self.buffer.pop())
+        if messages:
+            self.end_position, self.next_offset = messages[-1].position, messages[-1].offset
+        return messages[::-1]
+
+    def notify(self) -> None:
+        self.version += 1
+        self.changed.fire()
+        if self.on_ready and self.is_ready:
+            self.on_ready()
 
 
 class Consumers:
     """Keeps subscriptions alive across sessions, buffers their deliveries and batches settlements."""
 
     def __init__(self, requests: Requests) -> None:
+        #: The time of the event that is being handled.
+        self.now = 0.0
         self._requests = requests
-        self._session: Session | None = None
         self._numbers = itertools.count(1)
         self._subscribed: dict[int, Subscription] = {}
         self._unsubscribed: list[Subscription] = []
-        self._retry_at = 0.0
-        self._retrying: list[Subscription] = []
+        # The subscriptions whose windows have a running period, or a size that the router does not know.
+        self._adapting: set[Subscription] = set()
         self._received: dict[int, int] = {}
-        # For each consumer, ranges as [first tag, last tag, outcome, delay in milliseconds].
+        # For each consumer, ranges as [first tag, last tag, outcome, delay in milliseconds, unseen].
         self._settled: dict[int, list[list[int]]] = {}
         self._has_settled = False
 
     def subscriptions(self) -> list[Subscription]:
-        return [*self._subscribed.values(), *self._unsubscribed, *self._retrying]
+        return [*self._subscribed.values(), *self._unsubscribed]
 
-    def subscribe(self, consume: pb.Consume) -> Subscription:
-        subscription = Subscription(consume)
+    def subscribe(self, subscription: Subscription) -> None:
         self._unsubscribed.append(subscription)
-        return subscription
 
     def cancel(self, subscription: Subscription) -> None:
         """Starts to end a subscription. Its buffered messages are then released."""
         if subscription.closing:
             return
-        subscription.closing = True
+        subscription.closing = subscription.stopped = True
         if subscription.active:
             self._send_cancel(subscription)
-        elif not subscription.number:
+        elif subscription in self._unsubscribed:
             self._end(subscription)
-        subscription.changed.fire()
+        subscription.notify()
 
-    def take(self, subscription: Subscription) -> Message | None:
-        if not subscription.buffer:
-            return None
-        message = subscription.buffer.popleft()
-        if message.offset is not None:
-            subscription.next_offset = message.offset + 1
-        subscription.buffer_bytes -= len(message.body) + MESSAGE_COST
-        self._report_received(subscription)
-        return message
+    def cancel_all(self) -> list[Subscription]:
+        subscriptions = self.subscriptions()
+        for subscription in subscriptions:
+            self.cancel(subscription)
+        return subscriptions
 
-    def settle(self, message: Message, outcome: int, delay_ms: int = 0) -> None:
+    def set_prefetch(self, subscription: Subscription, request: Request) -> None:
+        """Applies the limits of a Qos request, now and in later sessions."""
+        qos = request.frame.request.qos
+        subscription.window = None
+        subscription.consume.prefetch_count = qos.prefetch_count
+        subscription.consume.prefetch_bytes = qos.prefetch_bytes
+        if subscription.number:
+            qos.consumer = subscription.number
+            self._requests.submit(request)
+        else:
+            self._requests.finish(request, None)
+
+    def on_empty(self, subscription: Subscription, version: int) -> None:
+        """Notes that the application has found that version of the buffer empty."""
+        if subscription.window and subscription.active and version == subscription.version:
+            subscription.window.on_empty(subscription.held, self.now)
+            self._adapting.add(subscription)
+
+    def report_received(self, subscription: Subscription) -> None:
+        if subscription.unreported_tag and subscription.has_room():
+            self._received[subscription.number] = subscription.unreported_tag
+            subscription.unreported_tag = 0
+
+    def settle(self, message: Message, outcome: int, delay_ms: int = 0, unseen: bool = False) -> None:
         """Queues a settlement. Ignores a message from an earlier session, which the broker has requeued."""
-        if not message.tag or message.session is not self._session:
+        if not message.tag or message.session.ended or message.settled:
             return
+        if outcome != types_pb2.OUTCOME_EXTEND:
+            self._count(message, unseen)
         self._has_settled = True
         ranges = self._settled.setdefault(message.consumer, [])
-        if ranges and ranges[-1][1:] == [message.tag - 1, outcome, delay_ms]:
+        if ranges and ranges[-1][1:] == [message.tag - 1, outcome, delay_ms, unseen]:
             ranges[-1][1] = message.tag
         else:
-            ranges.append([message.tag, message.tag, outcome, delay_ms])
+            ranges.append([message.tag, message.tag, outcome, delay_ms, unseen])
 
-    def confirmed_ack(self, message: Message) -> Request:
-        if message.session is not self._session:
-            raise Error(ErrorCode.DISCONNECTED, "the connection was lost after this delivery; it will be redelivered")
-        settle = _settle_frame(message.consumer, [[message.tag, message.tag, types_pb2.OUTCOME_ACK, 0]])
-        return self._requests.submit(Request(settle, session_only=True))
+    def release_unseen(self, messages: list[Message]) -> None:
+        for message in messages:
+            self.settle(message, types_pb2.OUTCOME_RELEASE, unseen=True)
+
+    def confirmed_ack(self, message: Message, request: Request) -> None:
+        if message.session.ended:
+            text = "the connection was lost after this delivery; it will be redelivered"
+            return self._requests.finish(request, Error(ErrorCode.DISCONNECTED, text))
+        if not message.settled:
+            self._count(message, False)
+        request.frame = _settle_frame(message.consumer, [[message.tag, message.tag, types_pb2.OUTCOME_ACK, 0, False]])
+        self._requests.submit(request)
 
     def flush(self) -> Request | None:
         """Returns a request that is answered once the router has read all settlements so far, if there are any."""
@@ -140,107 +250,212 @@ class Consumers:
             return None
         return self._requests.submit(Request(_settle_frame(0, []), session_only=True))
 
-    @property
-    def has_output(self) -> bool:
-        return bool(self._received or self._settled)
-
-    @property
-    def deadline(self) -> float:
-        return self._retry_at if self._retrying else float("inf")
-
-    def send(self, session: Session, now: float) -> None:
-        if self._retrying and now >= self._retry_at:
-            self._unsubscribed += self._retrying
-            self._retrying = []
-            self._retry_at = now + _RESUBSCRIBE_BACKOFF
-        for subscription in self._unsubscribed:
-            subscription.number = subscription.consume.consumer = next(self._numbers)
-            self._subscribed[subscription.number] = subscription
-            if subscription.next_offset is not None:
-                subscription.consume.arguments["x-stream-offset"].int_value = subscription.next_offset
-            frame = pb.ClientFrame(request=pb.Request(consume=subscription.consume))
-            self._requests.submit(Request(frame, session_only=True, on_done=partial(self._on_consume, subscription)))
+    def send(self, session: Session) -> float:
+        """Runs the timers and adds frames to the session's output. Returns the time of the next call."""
+        deadline = math.inf
+        if self._unsubscribed:
+            unsubscribed, self._unsubscribed = self._unsubscribed, []
+            for subscription in unsubscribed:
+                if self.now >= subscription.retry_at:
+                    self._start(subscription)
+                else:
+                    self._unsubscribed.append(subscription)
+                    deadline = min(deadline, subscription.retry_at)
+        for subscription in list(self._adapting):
+            deadline = min(deadline, self._adapt(subscription))
         for consumer, ranges in self._settled.items():
             for start in range(0, len(ranges), _MAX_RANGES_PER_FRAME):
                 session.send(_settle_frame(consumer, ranges[start : start + _MAX_RANGES_PER_FRAME]))
         for consumer, tag in self._received.items():
             session.send(pb.ClientFrame(received=pb.Received(consumer=consumer, tag=tag)))
-        self._unsubscribed, self._settled, self._received = [], {}, {}
+        self._settled, self._received = {}, {}
+        return deadline
 
-    def begin_session(self, session: Session) -> None:
-        self._session = session
-
-    def end_session(self) -> None:
+    def end_session(self, max_lifetime: float) -> None:
+        """Prepares to subscribe again. The broker may keep the old session for `max_lifetime` seconds."""
         subscriptions = self.subscriptions()
-        self._session, self._has_settled = None, False
+        self._has_settled = False
         self._subscribed, self._settled, self._received = {}, {}, {}
-        self._unsubscribed, self._retrying = list(subscriptions), []
+        self._unsubscribed = list(subscriptions)
         for subscription in subscriptions:
+            if subscription.number and subscription.consume.exclusive:
+                subscription.locked_until = self.now + max_lifetime
             subscription.number, subscription.active, subscription.unreported_tag = 0, False, 0
+            subscription.retry_at = 0
+            if subscription.declare is not None:
+                subscription.consume.queue = ""
             if subscription.closing:
                 self._end(subscription)
             elif not subscription.consume.no_ack:
                 # The broker requeues these messages. With no_ack, the buffer has the only copy.
-                subscription.buffer.clear()
-                subscription.buffer_bytes = 0
+                subscription.withdraw()
 
     def on_deliver(self, session: Session, deliver: pb.Deliver, bodies: bytes) -> None:
         if subscription := self._subscribed.get(deliver.consumer):
             first_tag = 0 if subscription.consume.no_ack else deliver.first_tag
             messages = unpack(session, deliver.consumer, first_tag, deliver.batch, bodies)
-            if subscription.next_offset is None:
-                subscription.next_offset = messages[0].offset
-            subscription.buffer += messages
-            subscription.buffer_bytes += len(bodies) + MESSAGE_COST * len(messages)
+            if messages[-1].offset is not None:
+                subscription.next_offset = messages[-1].offset + 1
+            if subscription.window:
+                subscription.window.waiting = False
+            subscription.unsettled += len(messages)
             subscription.unreported_tag = deliver.first_tag + len(messages) - 1
-            self._report_received(subscription)
-            subscription.changed.fire()
+            subscription.put(messages)
+            self.report_received(subscription)
 
     def on_cancelled(self, cancelled: pb.ConsumerCancelled) -> None:
         if subscription := self._subscribed.get(cancelled.consumer):
-            self._end(subscription, Error(cancelled.reason.code, cancelled.reason.text))
+            if cancelled.reason.cause.reason == types_pb2.ErrorCause.QUEUE_RESTARTED and not subscription.closing:
+                self._retry(subscription)
+            else:
+                self._end(subscription, Error(cancelled.reason.code, cancelled.reason.text))
 
-    def _on_consume(self, subscription: Subscription, request: Request) -> None:
-        if subscription.number != request.frame.request.consume.consumer:
+    def _count(self, message: Message, unseen: bool) -> None:
+        message.settled = True
+        if subscription := self._subscribed.get(message.consumer):
+            subscription.unsettled -= 1
+            if subscription.window and not unseen:
+                subscription.window.on_settled(self.now)
+                self._adapting.add(subscription)
+
+    # Subscribing
+
+    def _start(self, subscription: Subscription) -> None:
+        subscription.number = subscription.consume.consumer = next(self._numbers)
+        self._subscribed[subscription.number] = subscription
+        subscription.unsettled = 0
+        if subscription.window:
+            subscription.window, subscription.qos_at = Window(), 0
+            subscription.limit = subscription.consume.prefetch_count = subscription.window.size
+        if subscription.next_offset is not None:
+            subscription.consume.arguments["x-stream-offset"].int_value = subscription.next_offset
+        steps = [pb.Request(consume=subscription.consume)]
+        if subscription.declare is not None:
+            binds = (pb.Request(bind=bind) for bind in subscription.bindings)
+            steps = [pb.Request(queue_declare=subscription.declare), *binds, *steps]
+        self._next_step(subscription, deque(steps))
+
+    def _next_step(self, subscription: Subscription, steps: deque[pb.Request]) -> None:
+        step = steps.popleft()
+        if step.HasField("bind"):
+            step.bind.queue = subscription.consume.queue
+        elif step.HasField("consume"):
+            step.consume.CopyFrom(subscription.consume)
+        self._submit(step, partial(self._on_step, subscription, subscription.number, steps, self.now))
+
+    def _on_step(
+        self, subscription: Subscription, number: int, steps: deque[pb.Request], sent: float, request: Request
+    ) -> None:
+        if subscription.number != number:
             return  # the session or the subscription has ended
-        if not request.error:
-            subscription.active = subscription.established = True
-            if subscription.next_offset is None and request.reply.consume_ok.HasField("offset"):
-                subscription.next_offset = request.reply.consume_ok.offset
-            if subscription.closing:
-                self._send_cancel(subscription)
-            subscription.changed.fire()
-        elif subscription.established and not subscription.closing and request.error.code in _TRANSIENT:
-            del self._subscribed[subscription.number]
-            subscription.number = 0
-            self._retrying.append(subscription)
-        else:
+        if request.reply.HasField("queue_declare_ok"):
+            subscription.consume.queue = request.reply.queue_declare_ok.name
+        if request.error and not subscription.closing and self._is_temporary(subscription, request.error):
+            self._retry(subscription)
+        elif request.error or (steps and subscription.closing):
             self._end(subscription, request.error)
+        elif steps:
+            self._next_step(subscription, steps)
+        else:
+            if subscription.window:
+                subscription.window.on_round_trip(self.now - sent)
+            self._activate(subscription, request.reply.consume_ok)
+
+    def _activate(self, subscription: Subscription, accepted: pb.ConsumeOk) -> None:
+        if subscription.declare is not None and subscription.established:
+            # The buffer is copied, because the application may take its last message at any time.
+            if not any(last.header is GAP for last in list(subscription.buffer)[-1:]):
+                subscription.put([Message(Session("", 0), 0, 0, GAP, b"", False, 0, None)])
+        subscription.active = subscription.established = True
+        if subscription.next_offset is None and accepted.HasField("offset"):
+            subscription.next_offset = accepted.offset
+        if subscription.closing:
+            self._send_cancel(subscription)
+        subscription.notify()
+
+    def _is_temporary(self, subscription: Subscription, error: Error) -> bool:
+        if error.code == ErrorCode.ACCESS_REFUSED:
+            return self.now < subscription.locked_until
+        is_missing_exchange = error.code == ErrorCode.NOT_FOUND and subscription.declare is not None
+        return subscription.established and (error.code in _TRANSIENT or is_missing_exchange)
+
+    def _retry(self, subscription: Subscription) -> None:
+        self._detach(subscription, lambda: None)
+        subscription.retry_at = self.now + (_RETRY_BACKOFF if subscription.declare is None else _EXCHANGE_RETRY_BACKOFF)
+        self._unsubscribed.append(subscription)
 
     def _send_cancel(self, subscription: Subscription) -> None:
-        frame = pb.ClientFrame(request=pb.Request(cancel=pb.Cancel(consumer=subscription.number)))
-        self._requests.submit(Request(frame, session_only=True, on_done=lambda _: self._end(subscription)))
+        number = subscription.number
 
-    def _report_received(self, subscription: Subscription) -> None:
-        if subscription.unreported_tag and subscription.buffer_bytes <= _BUFFER_BYTES:
-            self._received[subscription.number] = subscription.unreported_tag
-            subscription.unreported_tag = 0
+        def on_done(_: Request) -> None:
+            if subscription.number == number:
+                self._end(subscription)
+
+        self._submit(pb.Request(cancel=pb.Cancel(consumer=number)), on_done)
 
     def _end(self, subscription: Subscription, error: Error | None = None) -> None:
-        if subscription.ended:
-            return
-        if not self._subscribed.pop(subscription.number, None):
-            (self._retrying if subscription in self._retrying else self._unsubscribed).remove(subscription)
-        subscription.number, subscription.active, subscription.unreported_tag = 0, False, 0
-        subscription.ended, subscription.error = True, error
+        def finish() -> None:
+            subscription.error = error
+            subscription.ended = True
+            subscription.notify()
+
         if not error:
-            while message := self.take(subscription):
-                self.settle(message, types_pb2.OUTCOME_RELEASE)
-        subscription.changed.fire()
+            self.release_unseen(subscription.withdraw())
+        self._detach(subscription, finish)
+
+    def _detach(self, subscription: Subscription, then: Callable[[], None]) -> None:
+        """Forgets a subscription, and calls `then` once its temporary queue is deleted."""
+        if not self._subscribed.pop(subscription.number, None):
+            self._unsubscribed.remove(subscription)
+        subscription.number, subscription.active, subscription.unreported_tag = 0, False, 0
+        if subscription.declare is None or not subscription.consume.queue:
+            return then()
+        self._submit(pb.Request(queue_delete=pb.QueueDelete(name=subscription.consume.queue)), lambda _: then())
+        subscription.consume.queue = ""
+
+    def _submit(self, operation: pb.Request, on_done: Callable[[Request], None]) -> None:
+        self._requests.submit(Request(pb.ClientFrame(request=operation), session_only=True, on_done=on_done))
+
+    # The default prefetch
+
+    def _adapt(self, subscription: Subscription) -> float:
+        """Sends the window's size if it has changed. Returns the time of the next call."""
+        window, deadline = subscription.window, math.inf
+        if window and subscription.active and not subscription.closing:
+            window.advance(subscription.held, self.now)
+            if window.size != subscription.limit and self.now >= subscription.qos_at:
+                subscription.qos_at = math.inf
+                qos = pb.Qos(
+                    consumer=subscription.number,
+                    prefetch_count=window.size,
+                    prefetch_bytes=subscription.consume.prefetch_bytes,
+                    reports_backlog=window.size < subscription.limit,
+                )
+                self._submit(pb.Request(qos=qos), partial(self._on_qos, subscription, window, self.now))
+            deadline = min(window.deadline, math.inf if window.size == subscription.limit else subscription.qos_at)
+        if deadline == math.inf:
+            self._adapting.remove(subscription)
+        return deadline
+
+    def _on_qos(self, subscription: Subscription, window: Window, sent: float, request: Request) -> None:
+        if subscription.window is not window or not subscription.active:
+            return
+        self._adapting.add(subscription)
+        if request.error:
+            # The router's limit is now unknown, so the next Qos is sent as a shrink.
+            subscription.limit, subscription.qos_at = MAX_WINDOW + 1, self.now + _RETRY_BACKOFF
+            return
+        qos = request.frame.request.qos
+        subscription.limit, subscription.qos_at = qos.prefetch_count, 0
+        window.on_round_trip(self.now - sent)
+        if qos.reports_backlog and subscription.next_offset is None:
+            # The broker delivers nothing while more than the limit is unsettled, so no newer message overtakes these.
+            excess = subscription.unsettled - max(window.size, subscription.limit)
+            self.release_unseen(subscription.withdraw(excess, keep=1))
 
 
 def _settle_frame(consumer: int, ranges: list[list[int]]) -> pb.ClientFrame:
     frame = pb.ClientFrame(settle=pb.Settle(consumer=consumer))
-    for first, last, outcome, delay_ms in ranges:
-        frame.settle.settled.add(tags={"first": first, "last": last}, outcome=outcome, delay_ms=delay_ms)
+    for first, last, outcome, delay_ms, unseen in ranges:
+        frame.settle.settled.add(tags={"first": first, "last": last}, outcome=outcome, delay_ms=delay_ms, unseen=unseen)
     return frame

@@ -1,9 +1,11 @@
 import logging
+from collections.abc import Callable
+from functools import partial
 
 from google.protobuf.message import DecodeError
 
 from .._errors import Error, ErrorCode
-from .._options import Options
+from .._options import ConnectionState, Options
 from ..v1 import client_pb2 as pb
 from .calls import Calls
 from .consumers import Consumers
@@ -19,8 +21,9 @@ log = logging.getLogger("segue")
 class Protocol:
     """The state of a connection across its sessions.
 
-    The owner keeps a socket connected for `session`, passes its messages to receive() and its failure to lose(), and
-    calls poll() after any change and at the time that poll() returned. Times are seconds on a monotonic clock.
+    For each new `session`, the owner calls start(), and connects a socket to the session's address. It passes the
+    socket's messages to receive() and its failure to lose(), and calls poll() after any change and at the time that
+    poll() returned. Times are seconds on a monotonic clock.
     """
 
     def __init__(self, options: Options) -> None:
@@ -28,13 +31,17 @@ class Protocol:
         self.requests = Requests()
         self.publishes = Publishes(options)
         self.consumers = Consumers(self.requests)
-        self.calls = Calls(self.consumers)
+        self.calls = Calls(self.consumers, self.publishes)
         self.session: Session | None = None
         #: Fires when a session opens.
         self.opened = Signal()
         #: Set once the connection has ended for good.
         self.error: Error | None = None
-        self._token = options.token
+        #: Calls of the logger and of the application's callbacks, which the owner takes and runs.
+        self.events: list[Callable[[], object]] = []
+        self._options = options
+        self._blocked_shards: set[int] = set()
+        self._blocked_reason: str | None = None
         self._hello = pb.Hello(
             protocol_version=1,
             client_name=options.client_name,
@@ -45,54 +52,71 @@ class Protocol:
             heartbeat_ms=round(options.heartbeat * 1000),
             accepts_window=True,
             accepts_login_heartbeats=True,
+            sends_pings=True,
         )
 
     @property
     def open_session(self) -> Session | None:
-        return self.session if self.session and self.session.open else None
+        session = self.session
+        return session if session and session.open else None
 
     def close(self, error: Error) -> None:
         if self.error:
             return
         self.error = error
+        self._emit(self._options.on_state, ConnectionState.CLOSED, None if error.code == ErrorCode.CLOSED else error)
         if session := self.open_session:
-            self.consumers.send(session, session.last_sent)
+            session.ended = True
+            self.consumers.send(session)
             session.send(pb.ClientFrame(close=pb.Close()))
 
-    def poll(self, now: float) -> float:
-        """Runs the timers and adds frames to the session's output. Returns the time of the next call."""
-        session = self.session
+    def start(self, addresses: list[str], token: str | None, now: float) -> None:
+        """Continues the connection attempt with the addresses of the session's endpoint."""
+        assert self.session
+        self.session.address = self.routers.choose(addresses)
+        self.session.last_received = now
+        if token is not None:
+            self._hello.password = token
+        self._hello.catalog_index = self.requests.catalog_index
+        self.session.send(pb.ClientFrame(hello=self._hello))
+
+    def poll(self, now: float, read_at: float | None = None) -> float:
+        """Runs the timers and adds frames to the session's output. Returns the time of the next call.
+
+        `read_at` is when the socket was last read. The router's silence counts only up to then, because this thread may
+        have been kept from running since.
+        """
+        session, self.consumers.now = self.session, now
         if self.error:
             return now
         if not session:
             if now < self.routers.next_attempt:
                 return self.routers.next_attempt
             self.session = session = Session(self.routers.current, now)
-            if self._token:
-                self._hello.password = self._token()
-            self._hello.catalog_index = self.requests.catalog_index
-            session.send(pb.ClientFrame(hello=self._hello))
         heartbeat = session.limits.heartbeat_ms / 1000
         silence_limit = 2 * heartbeat if session.open else self.routers.attempt_timeout
         expiry = session.last_received + silence_limit
-        if now >= expiry:
-            self.lose(Error(ErrorCode.DISCONNECTED, f"the router was silent for {silence_limit:g} s"), now)
+        if (now if read_at is None else read_at) >= expiry:
+            subject = "the router was silent" if session.address else "the name lookup or the token function hung"
+            self.lose(Error(ErrorCode.DISCONNECTED, f"{subject} for {silence_limit:g} s"), now)
             return now
         if not session.open:
             return expiry
         # In this order, a request sees the effect of earlier publishes and settlements.
+        self.calls.send()
         self.publishes.send(session)
-        self.consumers.send(session, now)
+        deadline = self.consumers.send(session)
         self.requests.send(session)
         if now >= session.last_sent + heartbeat / 2:
             session.send(pb.ClientFrame(heartbeat=pb.Heartbeat()))
             session.last_sent = now
-        return min(expiry, session.last_sent + heartbeat / 2, self.consumers.deadline)
+        return min(expiry, session.last_sent + heartbeat / 2, deadline)
 
     def receive(self, parts: list[bytes], now: float) -> None:
         """Handles one ZeroMQ message from the router."""
         if not self.session or self.error:
             return
+        self.consumers.now = now
         try:
             frame = pb.RouterFrame.FromString(parts[0])
             if self.session.accept(frame, now):
@@ -108,24 +132,40 @@ class Protocol:
         session, self.session = self.session, None
         if not session:
             return
+        session.ended, self.consumers.now = True, now
         self.routers.failed(reason, now - session.started if session.open else 0, now)
         if not session.open:
-            log.debug("cannot connect to %s: %s", session.endpoint, reason)
+            self._emit(log.debug, "cannot connect to %s: %s", session.endpoint, reason)
+            self._emit(self._options.on_attempt_failed, session.endpoint, reason)
             if self.routers.all_refused():
                 text = f"every router refused the client: {self.routers.describe_errors()}"
                 if reason.code == ErrorCode.ACCESS_REFUSED and not self._hello.password:
                     text += "; pass user= and password= to connect(), which ignores SEGUE_USER and SEGUE_PASSWORD"
                 self.close(Error(reason.code, text))
             return
-        log.warning("lost the connection to %s: %s", session.endpoint, reason)
+        self._emit(log.warning, "lost the connection to %s: %s", session.endpoint, reason)
         self.routers.errors.clear()
         self.publishes.end_session()
-        self.consumers.end_session()
+        self.consumers.end_session(3 * session.limits.heartbeat_ms / 1000 + self._options.timeout)
         self.requests.end_session(reason)
         self.calls.end_session()
+        self._set_blocked(None)
         # A new session would repeat the invalid frame, or evict the program that now uses the producer id.
         if reason.code in (ErrorCode.FRAME_ERROR, ErrorCode.NOT_ALLOWED):
             self.close(reason)
+        elif not self.error:
+            self._emit(self._options.on_state, ConnectionState.CONNECTING, reason)
+
+    def _emit(self, function: Callable[..., object] | None, *arguments: object) -> None:
+        if function:
+            self.events.append(partial(function, *arguments))
+
+    def _set_blocked(self, reason: str | None) -> None:
+        if reason is None:
+            self._blocked_shards.clear()
+        if reason != self._blocked_reason:
+            self._blocked_reason = reason
+            self._emit(self._options.on_blocked, reason)
 
     def _dispatch(self, session: Session, frame: pb.RouterFrame, bodies: bytes) -> None:
         kind = frame.WhichOneof("body")
@@ -133,10 +173,10 @@ class Protocol:
             raise Error(ErrorCode.FRAME_ERROR, f"the router sent an unexpected {kind} frame")
         match kind:
             case "hello_ok":
-                log.info("connected to router %s at %s", frame.hello_ok.router_id, session.endpoint)
+                self._emit(log.info, "connected to router %s at %s", frame.hello_ok.router_id, session.endpoint)
                 session.limits, session.open = frame.hello_ok, True
                 self.publishes.begin_session(session.limits)
-                self.consumers.begin_session(session)
+                self._emit(self._options.on_state, ConnectionState.CONNECTED, None)
                 self.opened.fire()
             case "reply":
                 self.requests.on_reply(frame.reply, bodies)
@@ -155,8 +195,13 @@ class Protocol:
                 error = frame.settle_ok.error if frame.settle_ok.HasField("error") else None
                 self.requests.on_reply(pb.Reply(request_id=frame.settle_ok.confirm_id, error=error), b"")
             case "settle_ok":
-                log.warning("a settlement had no effect: %s", frame.settle_ok.error.text)
+                self._emit(log.warning, "a settlement had no effect: %s", frame.settle_ok.error.text)
             case "blocked":
-                log.warning("the broker is holding back publishes: %s", frame.blocked.reason)
+                self._emit(log.warning, "the broker is holding back publishes: %s", frame.blocked.reason)
+                self._blocked_shards.update(frame.blocked.shards)
+                self._set_blocked(frame.blocked.reason)
             case "unblocked":
-                log.info("the broker accepts publishes for shards %s again", list(frame.unblocked.shards))
+                self._emit(log.info, "the broker accepts publishes for shards %s again", list(frame.unblocked.shards))
+                self._blocked_shards.difference_update(frame.unblocked.shards)
+                if not self._blocked_shards or not frame.unblocked.shards:
+                    self._set_blocked(None)

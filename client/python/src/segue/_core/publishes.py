@@ -1,3 +1,4 @@
+import threading
 from collections import deque
 from collections.abc import Iterator
 
@@ -5,32 +6,13 @@ from .._errors import Error, ErrorCode
 from .._options import Options
 from ..v1 import client_pb2 as pb
 from ..v1 import types_pb2
+from .rejections import Confirmation, Publisher, Rejections
 from .session import FRAME_OVERHEAD_BYTES, Session
 from .signal import Signal
 
 #: The credit that a message costs in addition to its body.
 MESSAGE_COST = 64
 _MAX_BATCH_BYTES = 512 << 10
-_MAX_REMEMBERED_REJECTIONS = 1000
-
-
-class Confirmation:
-    """The outcome of one publish, which Connection.wait_for_confirm() waits for."""
-
-    __slots__ = ("seq", "done", "error", "_changed")
-
-    def __init__(self, seq: int) -> None:
-        #: The message's sequence number.
-        self.seq = seq
-        #: True once the broker has confirmed or rejected the message.
-        self.done = False
-        #: The reason for a rejection. Valid once `done` is True.
-        self.error: Error | None = None
-        self._changed: Signal | None = None
-
-
-# The confirmation, serialized header and body of a message.
-_Message = tuple[Confirmation, bytes, bytes]
 
 
 class Publishes:
@@ -39,54 +21,74 @@ class Publishes:
     def __init__(self, options: Options) -> None:
         #: Fires when messages are confirmed or rejected.
         self.changed = Signal()
-        self.next_seq = options.first_seq
+        self.rejections = Rejections()
         #: Every lower sequence number is confirmed or rejected.
         self.settled_below = options.first_seq
         self._options = options
-        self._unconfirmed: dict[int, _Message] = {}
-        self._unconfirmed_bytes = 0
-        self._unsent: deque[_Message] = deque()
-        self._unreported: dict[int, Error] = {}
+        # The last message that _admit() has seen, followed by the newer ones.
+        self._added = deque([Confirmation(b"", b"", None)])
+        self._added[0].seq = options.first_seq - 1
+        # Keeps two threads from taking the same sequence number.
+        self._lock = threading.RLock()
+        self._sealed = False
+        # The window is full once the last message has reached one of these limits.
+        self._seq_limit = options.first_seq - 1 + options.max_in_flight_messages
+        self._bytes_limit = options.max_in_flight_bytes
+        self._unconfirmed: dict[int, Confirmation] = {}
+        self._unsent: deque[Confirmation] = deque()
         self._sent_through = self._sent_in_earlier_sessions = 0
         # The flow control of the current session.
         self._granted = self._spent = self._window = self._in_flight_cost = 0
 
     def __len__(self) -> int:
-        return len(self._unconfirmed)
+        """Any thread. Returns the number of unconfirmed messages."""
+        return self.last_seq - self._seq_limit + self._options.max_in_flight_messages
 
-    def add(self, header: bytes, body: bytes) -> Confirmation | None:
-        """Queues a message for sending. Returns None if too many are unconfirmed."""
-        options = self._options
-        if len(self._unconfirmed) >= options.max_in_flight_messages:
-            return None
-        if self._unconfirmed_bytes >= options.max_in_flight_bytes:
-            return None
-        confirmation = Confirmation(self.next_seq)
-        self._unconfirmed[self.next_seq] = message = (confirmation, header, body)
-        self._unsent.append(message)
-        self._unconfirmed_bytes += len(header) + len(body)
-        self.next_seq += 1
-        return confirmation
+    @property
+    def last_seq(self) -> int:
+        return self._added[-1].seq
 
-    def watch(self, confirmation: Confirmation) -> Signal:
-        """Returns a signal for the outcome of one message. The caller becomes responsible for reporting it."""
-        self._unreported.pop(confirmation.seq, None)
-        if confirmation._changed is None:
-            confirmation._changed = Signal()
-        return confirmation._changed
+    @property
+    def has_new(self) -> bool:
+        return len(self._added) > 1
 
-    def unwatch(self, confirmation: Confirmation) -> None:
-        """Leaves it to take_rejection() to report the outcome, after the caller of watch() has given up."""
-        if not confirmation._changed:
-            confirmation._changed = None
-            if confirmation.done and confirmation.error:
-                self._remember(confirmation.seq, confirmation.error)
+    def add(self, header: bytes, body: bytes, publisher: Publisher | None) -> Confirmation | None:
+        """Any thread. Queues a message for sending. Returns None if too many are unconfirmed, or after seal().
 
-    def take_rejection(self) -> Error | None:
-        """Returns the first rejection that has not been reported, and forgets the others."""
-        first = next(iter(self._unreported.values()), None)
-        self._unreported.clear()
-        return first
+        Without a `publisher`, a rejection is reported only through the result.
+        """
+        message = Confirmation(header, body, publisher)
+        size, added, new = len(header) + len(body), self._added, (message,)
+        # This block calls nothing and allocates no container, so no signal handler or finalizer runs under the lock.
+        with self._lock:
+            last = added[-1]
+            if last.seq >= self._seq_limit or last._total >= self._bytes_limit or self._sealed:
+                return None
+            message.seq = last.seq + 1
+            message._total = last._total + size
+            added += new
+        return message
+
+    def seal(self) -> None:
+        """Any thread. Refuses all further messages."""
+        with self._lock:
+            self._sealed = True
+
+    @staticmethod
+    def watch(message: Confirmation) -> Signal:
+        """Any thread. Returns a signal for the outcome of one message."""
+        signal = Signal()
+        if message._changed is None:
+            message._changed = signal
+        return message._changed
+
+    def _admit(self) -> None:
+        added = self._added
+        for _ in range(len(added) - 1):
+            added.popleft()
+            message = added[0]
+            self._unconfirmed[message.seq] = message
+            self._unsent.append(message)
 
     def begin_session(self, limits: pb.HelloOk) -> None:
         self._granted, self._window = limits.publish_credit, limits.publish_window
@@ -96,24 +98,26 @@ class Publishes:
 
     def send(self, session: Session) -> None:
         """Sends everything that flow control allows. A batch is whatever has accumulated since the last call."""
+        self.rejections.prune()
+        self._admit()
         while self._unsent:
-            confirmation, header, body = self._unsent[0]
-            limits = session.limits
+            message, limits = self._unsent[0], session.limits
+            header, body = message._header, message._body
             if len(body) > limits.max_message_bytes or len(header) + 2 * FRAME_OVERHEAD_BYTES > limits.max_frame_bytes:
                 self._unsent.popleft()
                 text = (
                     f"the message has a body of {len(body)} bytes and a header of {len(header)} bytes; "
                     f"the limits are {limits.max_message_bytes} bytes (limits.max_message_bytes) and 64 KiB"
                 )
-                confirmation.error = Error(ErrorCode.CONTENT_TOO_LARGE, text)
-                self._settle(confirmation.seq)
+                message.error = Error(ErrorCode.CONTENT_TOO_LARGE, text)
+                self._settle(message.seq)
                 self._notify()
             elif not self._send_batch(session):
                 return
 
     def _send_batch(self, session: Session) -> bool:
         limits, unsent = session.limits, self._unsent
-        first_seq = unsent[0][0].seq
+        first_seq = unsent[0].seq
         in_flight = len(self._unconfirmed) - len(unsent)
         max_count = min(len(unsent), self._options.max_batch_messages, limits.max_unconfirmed - in_flight)
         # A message that is too large for the router is also too large to join a batch.
@@ -125,10 +129,11 @@ class Publishes:
         bodies: list[bytes] = []
         cost = 0
         for seq in range(first_seq, first_seq + max_count):
-            confirmation, header, body = unsent[0]
+            message = unsent[0]
+            header, body = message._header, message._body
             message_cost = len(body) + MESSAGE_COST
             room -= message_cost if header in headers else message_cost + len(header)
-            if confirmation.seq != seq or cost + message_cost > credit or cost >= window or (room < 0 and bodies):
+            if message.seq != seq or cost + message_cost > credit or cost >= window or (room < 0 and bodies):
                 break
             unsent.popleft()
             cost += message_cost
@@ -153,7 +158,7 @@ class Publishes:
 
     def on_return(self, returned: pb.Return) -> None:
         if message := self._unconfirmed.get(returned.seq):
-            message[0].error = Error(returned.error.code, returned.error.text)
+            message.error = Error(returned.error.code, returned.error.text)
 
     def on_confirm(self, confirm: pb.Confirm) -> None:
         self._granted = max(self._granted, confirm.granted_bytes)
@@ -165,37 +170,37 @@ class Publishes:
                 text = rejected.error.text
                 if seq <= self._sent_in_earlier_sessions and rejected.error.code != ErrorCode.QUEUE_FULL:
                     text += "; a copy sent before the reconnect may have been stored"
-                self._unconfirmed[seq][0].error = Error(rejected.error.code, text)
+                self._unconfirmed[seq].error = Error(rejected.error.code, text)
                 self._in_flight_cost -= self._settle(seq)
         self._notify()
 
     def end_session(self) -> None:
         # A Return without its Confirm no longer counts, because the resent message may be routable.
-        for confirmation, _, _ in self._unconfirmed.values():
-            confirmation.error = None
+        for message in self._unconfirmed.values():
+            message.error = None
 
     def _in_flight(self, seqs: types_pb2.Range) -> Iterator[int]:
-        end = self._unsent[0][0].seq if self._unsent else self.next_seq
+        end = self._unsent[0].seq if self._unsent else self._added[0].seq + 1
         candidates = range(max(seqs.first, self.settled_below), min(seqs.last + 1, end))
         return filter(self._unconfirmed.__contains__, candidates)
 
     def _settle(self, seq: int) -> int:
         """Completes a message. Returns its cost."""
-        confirmation, header, body = self._unconfirmed.pop(seq)
-        self._unconfirmed_bytes -= len(header) + len(body)
-        confirmation.done = True
-        if confirmation._changed is not None:
-            confirmation._changed.fire()
-        elif confirmation.error:
-            self._remember(seq, confirmation.error)
-        return len(body) + MESSAGE_COST
-
-    def _remember(self, seq: int, error: Error) -> None:
-        # Rejections beyond the limit share the key 0, which watch() never removes.
-        key = seq if len(self._unreported) < _MAX_REMEMBERED_REJECTIONS else 0
-        self._unreported.setdefault(key, Error(error.code, f"message {seq} was not accepted: {error.text}"))
+        message = self._unconfirmed.pop(seq)
+        size = len(message._body)
+        self._seq_limit += 1
+        self._bytes_limit += len(message._header) + size
+        message._header = message._body = b""
+        if message.error:
+            self.rejections.add(message)
+        message.done = True
+        if message._changed:
+            message._changed.fire()
+        return size + MESSAGE_COST
 
     def _notify(self) -> None:
-        while self.settled_below < self.next_seq and self.settled_below not in self._unconfirmed:
-            self.settled_below += 1
+        below, end = self.settled_below, self._added[0].seq + 1
+        while below < end and below not in self._unconfirmed:
+            below += 1
+        self.settled_below = below
         self.changed.fire()

@@ -70,7 +70,7 @@ class Requests:
             size, limit = request.frame.ByteSize() + FRAME_OVERHEAD_BYTES, session.limits.max_frame_bytes
             if size > limit:
                 text = f"the request has {size} bytes, but the router accepts at most {limit} (limits.max_frame_bytes)"
-                self._finish(request, Error(ErrorCode.CONTENT_TOO_LARGE, text))
+                self.finish(request, Error(ErrorCode.CONTENT_TOO_LARGE, text))
             else:
                 self._sent[request.id] = request
                 session.send(request.frame)
@@ -79,7 +79,7 @@ class Requests:
         self.catalog_index = max(self.catalog_index, reply.catalog_index)
         if request := self._sent.pop(reply.request_id, None):
             request.reply, request.bodies = reply, bodies
-            self._finish(request, Error(reply.error.code, reply.error.text) if reply.HasField("error") else None)
+            self.finish(request, Error(reply.error.code, reply.error.text) if reply.HasField("error") else None)
 
     def end_session(self, reason: Error) -> None:
         text = f"the connection was lost, so the operation may or may not have taken effect ({reason})"
@@ -88,13 +88,14 @@ class Requests:
         for request in [*sent.values(), *waiting.values()]:
             is_unsafe = request.id in sent and not is_repeatable(request.frame.request)
             if request.session_only or request.abandoned or is_unsafe:
-                self._finish(request, Error(ErrorCode.DISCONNECTED, text))
+                self.finish(request, Error(ErrorCode.DISCONNECTED, text))
             else:
                 self._waiting[request.id] = request
 
     @staticmethod
-    def _finish(request: Request, error: Error | None) -> None:
-        request.done, request.error = True, error
+    def finish(request: Request, error: Error | None) -> None:
+        request.error = error
         if request.on_done:
             request.on_done(request)
+        request.done = True
         request.changed.fire()

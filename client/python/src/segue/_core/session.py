@@ -12,10 +12,12 @@ class Session:
 
     def __init__(self, endpoint: str, now: float) -> None:
         self.endpoint = endpoint
+        #: The endpoint with its host name resolved. Empty until Protocol.start().
+        self.address = ""
         self.started = self.last_sent = self.last_received = now
         #: Empty until the router has accepted the session.
         self.limits = pb.HelloOk()
-        self.open = False
+        self.open = self.ended = False
         self._epoch = secrets.randbits(64) | 1
         self._sent = self._received = 0
         self._output: list[list[bytes]] = []
