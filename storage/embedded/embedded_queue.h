@@ -132,6 +132,8 @@ class EmbeddedQueue {
   bool is_checkpointed() const;
   /// Stops the storage engine. Only size() and stats() may be called afterwards.
   void stop();
+  /// Closes the files and unlocks the directory. Only size() and stats() may be called afterwards.
+  void release_disk();
 
  private:
   /// A record that was appended to the WAL but is not committed yet.

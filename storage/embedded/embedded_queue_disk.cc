@@ -379,4 +379,9 @@ void EmbeddedQueue::stop() {
   if (disk_ != nullptr) disk_->stop();
 }
 
+void EmbeddedQueue::release_disk() {
+  own_disk_.reset();
+  disk_ = nullptr;
+}
+
 }  // namespace segue::storage

@@ -46,7 +46,10 @@ Status check(const SegmentedQueueOptions& options) {
 SegmentedQueue::SegmentedQueue(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 
 SegmentedQueue::~SegmentedQueue() {
-  if (impl_ != nullptr) (void)impl_->close();
+  if (impl_ == nullptr) return;
+  (void)close();
+  // The destructors would wait for the parent's threads, which do not exist in this process.
+  if (impl_->is_inherited()) (void)impl_.release();
 }
 
 Result<std::unique_ptr<SegmentedQueue>> SegmentedQueue::open(SegmentedQueueOptions options) {
@@ -193,11 +196,11 @@ Status SegmentedQueue::release(std::uint64_t first, std::uint64_t count) {
 // ---- statistics and maintenance
 
 std::uint64_t SegmentedQueue::size() const {
-  return impl_->size();
+  return impl_->is_inherited() ? 0 : impl_->size();
 }
 
 SegmentedQueueStats SegmentedQueue::stats() const {
-  return impl_->stats();
+  return impl_->is_inherited() ? SegmentedQueueStats() : impl_->stats();
 }
 
 Status SegmentedQueue::clear() {
@@ -214,7 +217,7 @@ Status SegmentedQueue::sync() {
 }
 
 Status SegmentedQueue::close() {
-  return impl_->close();
+  return impl_->is_inherited() ? Status() : impl_->close();
 }
 
 }  // namespace segue::storage

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <limits>
 #include <utility>
 
 #include "storage/directory/data_directory.h"
@@ -82,7 +83,8 @@ DiskOptions SegmentedQueue::Impl::disk_options() {
   disk.reserves_on_demand = true;
   disk.segment_bytes = options_.segment_bytes;
   if (options_.durability == Durability::kInterval) {
-    disk.sync_interval_ms = static_cast<std::uint32_t>(half_interval(options_).count());
+    disk.sync_interval_ms = static_cast<std::uint32_t>(std::min<std::int64_t>(
+        half_interval(options_).count(), std::numeric_limits<std::uint32_t>::max()));
   }
   disk.direct_io = parts_.direct_io;
   disk.segments_past_page_cache =
@@ -176,6 +178,7 @@ Status SegmentedQueue::Impl::close() {
   stop_thread();
   const std::lock_guard lock(mutex_);
   if (!signal_.failed()) queue_.stop();
+  queue_.release_disk();
   if (status.is_ok() && signal_.failed()) status = signal_.failure();
   return status;
 }
@@ -217,6 +220,13 @@ DiskStats SegmentedQueue::Impl::disk_stats() const {
 // ---- Call
 
 SegmentedQueue::Impl::Call::Call(Impl& impl) : impl_(impl), lock_(impl.mutex_, std::defer_lock) {
+  if (impl_.is_inherited()) {
+    status_ = Status(Code::kNotAllowed,
+                     impl_.options_.directory +
+                         ": the queue was opened before fork() and belongs to the parent process; "
+                         "open a queue in the child, after the fork, in a directory of its own");
+    return;
+  }
   if (impl_.syncs_every_call()) {
     impl_.lock_waiters_.fetch_add(1);
     lock_.lock();
@@ -232,7 +242,7 @@ SegmentedQueue::Impl::Call::Call(Impl& impl) : impl_(impl), lock_(impl.mutex_, s
 }
 
 SegmentedQueue::Impl::Call::~Call() {
-  if (impl_.closed_ || impl_.signal_.failed()) return;
+  if (!lock_.owns_lock() || impl_.closed_ || impl_.signal_.failed()) return;
   const bool owes_flush = impl_.deferred_flushes_ > 0;
   if (impl_.syncs_every_call()) flush();
   // Other threads may be asleep, waiting for this call to flush their WAL records. pump() wakes

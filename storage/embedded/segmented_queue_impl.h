@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "common/base/clock.h"
+#include "common/process/fork_guard.h"
 #include "common/process/logging.h"
 #include "storage/embedded/embedded_queue.h"
 #include "storage/embedded/queue_signal.h"
@@ -38,7 +39,7 @@ class SegmentedQueue::Impl {
     Call(const Call&) = delete;
     Call& operator=(const Call&) = delete;
 
-    /// Returns an error if the queue is closed or has failed.
+    /// Returns an error if the queue is closed, has failed or was inherited through fork().
     const Status& status() const { return status_; }
     /// Retries `attempt` until it returns true or the queue fails. Releases the lock while waiting
     /// for I/O. If `writes` is true, flushes the WAL before each attempt.
@@ -63,6 +64,8 @@ class SegmentedQueue::Impl {
     Status status_;
   };
 
+  /// Returns true after fork(), in the child. It must then neither lock nor destroy this object.
+  bool is_inherited() const { return fork_guard_.is_inherited(); }
   bool syncs_every_call() const { return options_.durability == Durability::kEveryCall; }
   const SegmentedQueueOptions& options() const { return options_; }
   std::uint64_t size() const;
@@ -79,6 +82,7 @@ class SegmentedQueue::Impl {
   void stop_thread();
   DiskOptions disk_options();
 
+  const ForkGuard fork_guard_;
   const SegmentedQueueOptions options_;
   SegmentedQueueOpener::Parts parts_;
   PosixFileSystem posix_;

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <pthread.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -16,10 +17,13 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <mutex>
+#include <set>
 #include <sstream>
 #include <system_error>
 #include <thread>
 
+#include "common/base/check.h"
 #include "storage/io/posix_file.h"
 
 namespace segue::storage {
@@ -33,13 +37,44 @@ constexpr mode_t kFilePermissions = 0640;
 /// least this size are therefore closed on a background thread.
 constexpr std::int64_t kSlowToRelease = 64 << 10;
 
+/// Holds an flock, which lasts until every copy of its descriptor is closed. A child of fork()
+/// closes its copies at once, so that it does not keep the file locked after the parent's death.
 class PosixLock final : public FileLock {
  public:
-  explicit PosixLock(std::shared_ptr<FileDescriptor> descriptor)
-      : descriptor_(std::move(descriptor)) {}
+  explicit PosixLock(std::shared_ptr<FileDescriptor> descriptor) : descriptor_(descriptor) {
+    const std::lock_guard guard(held().mutex);
+    held().descriptors.insert(std::move(descriptor));
+  }
+  ~PosixLock() override {
+    const std::shared_ptr<FileDescriptor> descriptor = descriptor_.lock();
+    if (descriptor == nullptr) return;
+    // Closing is not enough, because a child that has not run yet still has its copy.
+    ::flock(descriptor->get(), LOCK_UN);
+    const std::lock_guard guard(held().mutex);
+    held().descriptors.erase(descriptor);
+  }
 
  private:
-  std::shared_ptr<FileDescriptor> descriptor_;  // closing the descriptor releases the flock
+  struct Held {
+    std::mutex mutex;  // guards `descriptors`, also during fork()
+    std::set<std::shared_ptr<FileDescriptor>> descriptors;
+  };
+
+  /// Returns all locks of this process. Never destroyed, because a static object may hold a lock.
+  static Held& held() {
+    static Held* const all = [] {
+      const auto in_child = [] {
+        held().descriptors.clear();
+        held().mutex.unlock();
+      };
+      SEGUE_CHECK(::pthread_atfork([] { held().mutex.lock(); }, [] { held().mutex.unlock(); },
+                                   in_child) == 0);
+      return new Held;
+    }();
+    return *all;
+  }
+
+  std::weak_ptr<FileDescriptor> descriptor_;  // expires in a child
 };
 
 int flags_of(OpenMode mode) {

@@ -7,6 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "common/process/fork_guard.h"
+
 namespace segue::storage {
 
 /// Recycles buffers for message bodies read from disk, because page faults on fresh memory would
@@ -63,6 +65,8 @@ class SegmentBodyPool {
       return buffer;
     }
     void push(std::unique_ptr<char[]> buffer, std::size_t capacity) {
+      // A child of fork() may destroy a PolledBatch, and may have inherited the mutex locked.
+      if (fork_guard.is_inherited()) return;
       const std::lock_guard lock(mutex);
       if (bytes + capacity > keep) {
         // Message sizes change over time, so evict buffers of other sizes first.
@@ -77,6 +81,7 @@ class SegmentBodyPool {
       buffers[capacity].push_back(std::move(buffer));
     }
 
+    const ForkGuard fork_guard;
     std::mutex mutex;
     const std::size_t keep;
     std::size_t bytes = 0;

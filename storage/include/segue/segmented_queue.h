@@ -34,6 +34,7 @@ struct SegmentedQueueOptions {
   std::string directory;
   Durability durability = Durability::kEveryCall;
   /// Maximum time until a change is durable with Durability::kInterval. At least 2 ms.
+  /// `milliseconds::max()` sets no limit.
   std::chrono::milliseconds interval{1000};
   /// Memory budget for cached messages; the rest stay on disk. At least 4 MiB. I/O buffers use
   /// about 30 MiB more.
@@ -77,6 +78,9 @@ struct SegmentedQueueStats {
 /// recover. Calls after close() return PRECONDITION_FAILED. On a full disk, offers fail with
 /// NO_SPACE and polls continue. ack(), clear() and sync() return NO_SPACE if their changes took
 /// effect but are not durable. The queue resumes without loss once space is available.
+///
+/// After fork(), the queue belongs to the parent. In the child, size() and stats() return zeros,
+/// close() and the destructor do nothing, and all other calls return NOT_ALLOWED.
 class SegmentedQueue {
  public:
   /// Opens or creates the queue. Unacknowledged messages are redelivered in their original order.
@@ -127,8 +131,8 @@ class SegmentedQueue {
   Status clear();
   /// Blocks until all earlier changes are durable.
   Status sync();
-  /// Makes all changes durable and closes the queue. Unacknowledged messages stay in the queue, and
-  /// polled batches stay valid. Requires that no other call is in progress.
+  /// Makes all changes durable, closes the queue and unlocks its directory. Unacknowledged messages
+  /// stay in the queue, and polled batches stay valid. Requires that no other call is in progress.
   Status close();
 
  private:

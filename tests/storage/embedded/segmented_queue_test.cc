@@ -293,6 +293,13 @@ TEST_P(SegmentedQueueTest, AFailedSyncStopsTheQueueAndNotTheProcess) {
   EXPECT_EQ(poll(), "a");
 }
 
+TEST_P(SegmentedQueueTest, AcceptsTheLongestInterval) {
+  options_.interval = std::chrono::milliseconds::max();
+  offer("a");
+  reopen();
+  EXPECT_EQ(poll(), "a");
+}
+
 TEST_P(SegmentedQueueTest, CallsAfterCloseAreErrors) {
   offer("a");
   EXPECT_TRUE(queue().close().is_ok());
