@@ -2,6 +2,21 @@ cmake_minimum_required(VERSION 3.23)
 # The only copy of the version number. The packages, the wheel and the chart take it from here.
 project(segue VERSION 1.0.0 LANGUAGES CXX)
 
+set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD_REQUIRED ON)
+set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_POSITION_INDEPENDENT_CODE ON)
+
+# Compiler options for all of Segue's own code.
+add_library(segue_options INTERFACE)
+target_include_directories(segue_options INTERFACE $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}>)
+target_compile_definitions(segue_options INTERFACE SEGUE_VERSION="${PROJECT_VERSION}")
+
+if(NOT PROJECT_IS_TOP_LEVEL)
+  include(scripts/cmake/subproject.cmake)
+  return()
+endif()
+
 option(SEGUE_TESTS "Build the tests" ON)
 option(SEGUE_BENCH "Define the benchmark targets" ON)
 option(SEGUE_FUZZ "Build the fuzz targets (needs Clang)" OFF)
@@ -32,10 +47,6 @@ if(CMAKE_UNITY_BUILD AND CMAKE_UNITY_BUILD_BATCH_SIZE GREATER 8)
   set(CMAKE_JOB_POOL_COMPILE large_units)
 endif()
 
-set(CMAKE_CXX_STANDARD 20)
-set(CMAKE_CXX_STANDARD_REQUIRED ON)
-set(CMAKE_CXX_EXTENSIONS OFF)
-set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1 -DNDEBUG")
 # Relative source paths let checkouts and the container build share one compiler cache.
@@ -90,10 +101,6 @@ pkg_check_modules(RABBITMQ REQUIRED IMPORTED_TARGET librabbitmq)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(PROMETHEUS REQUIRED IMPORTED_TARGET prometheus-cpp-core)
 
-# Compiler options for all of Segue's own code.
-add_library(segue_options INTERFACE)
-target_include_directories(segue_options INTERFACE $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}>)
-target_compile_definitions(segue_options INTERFACE SEGUE_VERSION="${PROJECT_VERSION}")
 target_compile_options(segue_options INTERFACE -Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
   # This warning reports any lookup that takes a temporary key and returns a reference.

@@ -10,4 +10,6 @@ target_compile_features(segue_client PUBLIC cxx_std_20)
 set_target_properties(segue_client PROPERTIES EXPORT_NAME client)
 add_library(Segue::client ALIAS segue_client)
 
-segue_install(client segue_client segue_zmq)
+if(PROJECT_IS_TOP_LEVEL)
+  segue_install(client TARGETS segue_client segue_zmq REQUIRES libzmq DESCRIPTION "The C++ client of Segue")
+endif()

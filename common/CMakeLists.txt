@@ -42,7 +42,21 @@ endif()
 segue_library(segue_base FOLDERS base text json/writer process names proto_helpers messages
   COLD text json/writer process
   LIBRARIES segue_proto PkgConfig::XXHASH fmt::fmt Threads::Threads)
-segue_library(segue_zmq FOLDERS sockets zmq LIBRARIES segue_base PkgConfig::ZMQ)
+if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
+  set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_UNITY_BUILD_INCLUSION ON
+    SKIP_PRECOMPILE_HEADERS ON)
+endif()
+# Public headers shared by the client and storage libraries.
+target_include_directories(segue_base PUBLIC
+  $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
+if(ZMQ_FOUND)
+  segue_library(segue_zmq FOLDERS sockets zmq LIBRARIES segue_base PkgConfig::ZMQ)
+endif()
+if(NOT PROJECT_IS_TOP_LEVEL)
+  return()
+endif()
+segue_install_common()
+
 segue_library(segue_common FOLDERS crypto json/reader config catalog routing rules monitoring definitions json/objects
   COLD crypto json config catalog rules definitions
   LIBRARIES segue_zmq PkgConfig::PCRE2 PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp)
@@ -55,17 +69,9 @@ file(CONFIGURE OUTPUT packaged_config.cc @ONLY CONTENT [[
 std::string_view segue::packaged_config() { return R"yaml(@packaged_config@)yaml"; }
 ]])
 target_sources(segue_common_cold PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/packaged_config.cc)
-if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
-  set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_UNITY_BUILD_INCLUSION ON
-    SKIP_PRECOMPILE_HEADERS ON)
-endif()
 # CLI11 compiles slowly, and only the servers need this file.
 set_source_files_properties(config/server_options.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
   COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-Og>)
-# Public headers shared by the client and storage libraries.
-target_include_directories(segue_base PUBLIC
-  $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
-segue_install_common()
 
 # These are separate libraries, so that only their users link libcurl, OpenSSL and Prometheus.
 segue_library(segue_http_client FOLDERS certificates http_client LIBRARIES segue_base CURL::libcurl OpenSSL::Crypto)

@@ -4,4 +4,7 @@ set(layers io api directory wal catalog segment store checkpoint gc recovery bac
 
 segue_library(segue_storage LIBRARIES segue_base SQLite::SQLite3 COLD directory catalog backup check repair)
 add_subdirectory(embedded)
-segue_install(storage segue_storage segue_embedded_queue)
+if(PROJECT_IS_TOP_LEVEL)
+  segue_install(storage TARGETS segue_embedded_queue segue_storage REQUIRES sqlite3
+    DESCRIPTION "The embedded queue of Segue")
+endif()

@@ -1,5 +1,3 @@
-# segue_install(COMPONENT TARGET...) makes `cmake --install <build> --component COMPONENT` install the
-# libraries, their public headers and the files for find_package(Segue).
 include(CMakePackageConfigHelpers)
 set(SEGUE_PACKAGE_DIR lib/cmake/Segue)
 configure_package_config_file(${CMAKE_SOURCE_DIR}/scripts/cmake/SegueConfig.cmake.in
@@ -20,8 +18,18 @@ function(segue_install_common)
           DESTINATION ${SEGUE_PACKAGE_DIR} COMPONENT common)
 endfunction()
 
+# segue_install(COMPONENT TARGETS library... REQUIRES module DESCRIPTION text)
+#
+# Makes `cmake --install <build> --component COMPONENT` install the libraries, their public headers, the files for
+# find_package(Segue), and segue-COMPONENT.pc for pkg-config. TARGETS must be in link order. REQUIRES names the
+# pkg-config module that only this component needs.
 function(segue_install component)
-  install(TARGETS ${ARGN} EXPORT Segue_${component} ARCHIVE DESTINATION lib
+  cmake_parse_arguments(arg "" "REQUIRES;DESCRIPTION" "TARGETS" ${ARGN})
+  list(TRANSFORM arg_TARGETS PREPEND -l OUTPUT_VARIABLE libraries)
+  list(JOIN libraries " " libraries)
+  configure_file(${CMAKE_CURRENT_FUNCTION_LIST_DIR}/segue.pc.in segue-${component}.pc @ONLY)
+  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/segue-${component}.pc DESTINATION lib/pkgconfig COMPONENT ${component})
+  install(TARGETS ${arg_TARGETS} EXPORT Segue_${component} ARCHIVE DESTINATION lib
           COMPONENT ${component})
   install(DIRECTORY include/segue DESTINATION include COMPONENT ${component}
           FILES_MATCHING PATTERN "*.h")

@@ -41,6 +41,11 @@ function(segue_library name)
   endif()
 endfunction()
 
+# The rest of this file is for programs, which a subproject does not have.
+if(NOT PROJECT_IS_TOP_LEVEL)
+  return()
+endif()
+
 # A linker script that places the functions of the message path next to each other. A lone message then
 # touches about a quarter as many pages of code. Names that no longer exist are ignored.
 set(hot_functions_file ${CMAKE_CURRENT_LIST_DIR}/hot_functions.txt)

@@ -1,13 +1,7 @@
 # Installs the client library from BUILD_DIR into a temporary prefix, then builds and runs an example
 # against it.
-include(${CMAKE_CURRENT_LIST_DIR}/linked_libraries.cmake)
+include(${CMAKE_CURRENT_LIST_DIR}/steps.cmake)
 file(REMOVE_RECURSE ${WORK_DIR})
-function(step)
-  execute_process(COMMAND ${ARGN} RESULT_VARIABLE failed OUTPUT_VARIABLE output ERROR_VARIABLE output)
-  if(failed)
-    message(FATAL_ERROR "failed (${failed}): ${ARGN}\n${output}")
-  endif()
-endfunction()
 
 step(${CMAKE_COMMAND} --install ${BUILD_DIR} --component client --prefix ${WORK_DIR}/prefix)
 step(${CMAKE_COMMAND} -S ${CMAKE_CURRENT_LIST_DIR} -B ${WORK_DIR}/build -G Ninja
@@ -22,4 +16,5 @@ if(NOT status EQUAL 1 OR NOT printed MATCHES "INVALID_ARGUMENT")
   message(FATAL_ERROR "the example should reject the invalid endpoint, but it printed: ${status} ${printed}")
 endif()
 expect_linked_libraries(${WORK_DIR}/build fmt protobuf xxhash zmq)
+build_with_pkg_config(segue-client publish)
 file(REMOVE_RECURSE ${WORK_DIR})

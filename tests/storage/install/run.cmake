@@ -1,13 +1,7 @@
 # Installs the storage library from BUILD_DIR into a temporary prefix, then builds and runs an example
 # against it.
-include(${CMAKE_CURRENT_LIST_DIR}/../../client/install/linked_libraries.cmake)
+include(${CMAKE_CURRENT_LIST_DIR}/../../client/install/steps.cmake)
 file(REMOVE_RECURSE ${WORK_DIR})
-function(step)
-  execute_process(COMMAND ${ARGN} RESULT_VARIABLE failed OUTPUT_VARIABLE output ERROR_VARIABLE output)
-  if(failed)
-    message(FATAL_ERROR "failed (${failed}): ${ARGN}\n${output}")
-  endif()
-endfunction()
 
 step(${CMAKE_COMMAND} --install ${BUILD_DIR} --component storage --prefix ${WORK_DIR}/prefix)
 step(${CMAKE_COMMAND} -S ${CMAKE_CURRENT_LIST_DIR} -B ${WORK_DIR}/build -G Ninja
@@ -24,4 +18,5 @@ foreach(found 0 2)
   endif()
 endforeach()
 expect_linked_libraries(${WORK_DIR}/build fmt protobuf sqlite3 xxhash)
+build_with_pkg_config(segue-storage embedded_queue)
 file(REMOVE_RECURSE ${WORK_DIR})
