@@ -33,7 +33,13 @@ void ShovelOutput::set_link(AmqpLink* link) {
 
 void ShovelOutput::add(Message message) {
   bytes_ += message.content.bytes();
+  message.position = ++added_;
   waiting_.push_back(std::move(message));
+}
+
+void ShovelOutput::put_back(Message message) {
+  const auto later = std::ranges::upper_bound(waiting_, message.position, {}, &Message::position);
+  waiting_.insert(later, std::move(message));
 }
 
 void ShovelOutput::forget(AmqpLink::Channel channel) {
@@ -88,7 +94,10 @@ bool ShovelOutput::send(PublishRate* rate, TimePoint now) {
 bool ShovelOutput::can_send() const {
   if (!confirming_ || !link_->status() || waiting_.empty() || exchanges_.is_declaring())
     return false;
-  return in_flight_.empty() || (!waiting_.front().alone && !in_flight_.begin()->second.alone);
+  if (in_flight_.empty()) return true;
+  // A returned message is sent again after its confirm, and no later message may overtake it.
+  const auto& [number, oldest] = *in_flight_.begin();
+  return number > last_returned_ && !oldest.alone && !waiting_.front().alone;
 }
 
 void ShovelOutput::on_event(const AmqpLink::Event& event, TimePoint now) {
@@ -108,6 +117,7 @@ void ShovelOutput::on_event(const AmqpLink::Event& event, TimePoint now) {
       message.returned |= returned.exchange == target.exchange_for(message.content) &&
                           returned.routing_key == target.key_for(message.content) &&
                           returned.body == message.content.body;
+      if (message.returned) last_returned_ = number;
     }
   } else if (event.type == kConfirmed || event.type == kRejected) {
     auto next = event.multiple ? in_flight_.begin() : in_flight_.lower_bound(event.number);
@@ -136,7 +146,7 @@ void ShovelOutput::on_answer(Message message, bool confirmed) {
     finish(std::move(message), Outcome::kRefused, kNoQueueReason);
   } else {
     message.alone = true;
-    waiting_.push_back(std::move(message));
+    put_back(std::move(message));
   }
 }
 
@@ -152,11 +162,11 @@ void ShovelOutput::resend_in_flight(bool alone) {
     if (message.forgotten) {
       bytes_ -= message.content.bytes();
     } else {
-      waiting_.push_front(std::move(message));
+      put_back(std::move(message));
     }
   }
   in_flight_.clear();
-  published_ = 0;
+  published_ = last_returned_ = 0;
   confirming_ = false;
 }
 

@@ -43,11 +43,12 @@ class ShovelOutput {
     std::uint64_t tag = 0;
     const AmqpTarget* target = nullptr;
     AmqpMessage content;
-    bool alone = false;      // is sent only while no other message is in flight
-    bool returned = false;   // equals a message that the destination has returned
-    bool forgotten = false;  // see forget()
-    bool resent = false;     // was in flight when a connection was lost
-    bool retried = false;    // was refused before
+    std::uint64_t position = 0;  // counts the calls of add()
+    bool alone = false;          // is sent only while no other message is in flight
+    bool returned = false;       // equals a message that the destination has returned
+    bool forgotten = false;      // see forget()
+    bool resent = false;         // was in flight when a connection was lost
+    bool retried = false;        // was refused before
     /// The private exchange to which the message was last published. Unset if it went to `target`.
     std::optional<AmqpTarget> private_target = {};
 
@@ -89,6 +90,8 @@ class ShovelOutput {
   /// exchange, or kBound if the message needs none.
   PrivateExchanges::State choose_exchange(Message& message, TimePoint now);
   void on_answer(Message message, bool confirmed);
+  /// Makes a message wait again, ahead of the messages that were added after it.
+  void put_back(Message message);
   void refuse_first(const std::string& reason);
   void resend_in_flight(bool alone);
   void finish(Message message, Outcome outcome, const std::string& reason);
@@ -97,10 +100,12 @@ class ShovelOutput {
   const OnOutcome on_outcome_;
   PrivateExchanges exchanges_;
   AmqpLink* link_ = nullptr;
-  bool confirming_ = false;  // the channel is open and in confirm mode
-  std::deque<Message> waiting_;
+  bool confirming_ = false;                     // the channel is open and in confirm mode
+  std::deque<Message> waiting_;                 // in the order of their positions
   std::map<std::uint64_t, Message> in_flight_;  // by the number of the publish
+  std::uint64_t added_ = 0;
   std::uint64_t published_ = 0;
+  std::uint64_t last_returned_ = 0;  // the number of the newest publish that may have been returned
   std::size_t bytes_ = 0;
   std::optional<TimePoint> turn_;  // reserved for the next message
 };

@@ -487,12 +487,19 @@ def test_an_alternate_exchange_does_not_take_the_messages_of_a_redeclared_queue(
     channel.declare("unrouted")
     channel.call(spec.Queue.Bind(queue="unrouted", exchange="amq.fanout"))
     source.api("POST", "bindings/%2F/e/amq.fanout/q/q", {})
-    target.spawn(*shovel(source, target))
+    process = target.spawn(*shovel(source, target))
     fill(source, "key", [b"first"], exchange="amq.fanout")
-    eventually(lambda: length(target, "q") == 1)
+    eventually(lambda: (length(source, "q"), length(target, "q")) == (0, 1))
     channel.call(spec.Queue.Delete(queue="q"))
     channel.declare("q")
-    fill(source, "key", numbered(3), exchange="amq.fanout")
+    # The shovel learns at the same time that message 0 was returned, and that later messages have arrived.
+    with target.paused("r1"):
+        fill(source, "key", [b"0"], exchange="amq.fanout")
+        eventually(lambda: source.get("queues/%2F/q")["messages_unacknowledged"] == 1)
+        pause_process(process)
+    fill(source, "key", [b"1", b"2"], exchange="amq.fanout")
+    eventually(lambda: source.get("queues/%2F/q")["messages_unacknowledged"] == 3)
+    process.send_signal(signal.SIGCONT)
     eventually(lambda: length(target, "q") + length(target, "unrouted") == 3)
     assert bodies_in(target, "q") == numbered(3)
 
