@@ -73,10 +73,9 @@ v1::QueueReply combine(std::vector<v1::QueueReply>& replies,
   v1::QueueReply sum = *answered;
   for (std::size_t i = 0; i < replies.size(); ++i) {
     const v1::QueueReply& reply = replies[i];
-    // Skip a partition that has just been deleted. It was empty, so it adds nothing to the sum.
-    if (is_not_found(reply.error())) continue;
-    if (reply.has_error() && !is_status) return reply;
-    if (reply.has_error()) {
+    // A partition that has just been deleted was empty. It must not appear as unavailable.
+    if (reply.has_error() && !is_not_found(reply.error())) {
+      if (!is_status) return reply;
       sum.mutable_queue()->set_available(false);
       continue;
     }
@@ -85,7 +84,7 @@ v1::QueueReply combine(std::vector<v1::QueueReply>& replies,
     partition.set_available(true);
     partition.set_ready(reply.queue().ready());
     partition.set_unacked(reply.queue().unacked());
-    if (&reply == &*answered) continue;
+    if (&reply == &*answered || reply.has_error()) continue;
     sum.set_purged(sum.purged() + reply.purged());
     add_description(reply.queue(), *sum.mutable_queue());
   }

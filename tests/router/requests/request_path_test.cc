@@ -49,6 +49,34 @@ TEST_F(RequestPathTest, AnswersARedeclareWithTheNodesCounts) {
   EXPECT_EQ(reply.queue_declare_ok().consumers(), 2u);
 }
 
+TEST_F(RequestPathTest, CountsAPartitionThatHasJustBeenDeletedAsEmpty) {
+  v1::QueueDefinition queue = queues["c"];
+  for (const std::uint64_t id : {100, 101}) {
+    v1::Partition& partition = *queue.add_partitions();
+    partition.set_id(id);
+    partition.set_count(1);
+    partition.set_shard(2);
+  }
+  *next_entry().add_changes()->mutable_queue_updated() = queue;
+  feed();
+  v1::Request status;
+  status.mutable_queue_status()->set_name("c");
+  client->request(++request_id, status);
+  for (const v1::QueueRequest& request : n2.requests()) {
+    v1::QueueReply reply;
+    reply.set_request_id(request.request_id());
+    if (request.queue_id() == 101) {
+      reply.mutable_error()->set_code(static_cast<std::uint32_t>(Code::kNotFound));
+    } else {
+      reply.mutable_queue()->set_available(true);
+    }
+    queue_reply("n2", reply);
+  }
+  const v1::QueueDescription described = client->next_reply().queue_status_ok().queue();
+  ASSERT_EQ(described.partitions_size(), 2);
+  EXPECT_TRUE(described.partitions(1).available());
+}
+
 TEST_F(RequestPathTest, LetsARedeclareWaitForItsNodeAndThenFail) {
   down("n2");
   declare("c", false, true);
