@@ -148,6 +148,7 @@ class RouterProcessImpl final : public RouterProcess, private ClientOutput {
   std::uint64_t delivered_bytes(std::string_view peer) override {
     return clients_.delivered_bytes(peer);
   }
+  bool has_read_all(std::string_view peer) override { return clients_.has_read_all(peer); }
   SocketEnds ends(std::string_view peer) override { return clients_.ends(peer); }
   std::uint64_t unsent_bytes(std::string_view peer) override { return clients_.unsent_bytes(peer); }
   void disconnect(std::string_view peer) override { clients_.close(peer); }

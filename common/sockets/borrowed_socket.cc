@@ -1,10 +1,12 @@
 #include "common/sockets/borrowed_socket.h"
 
 #include <fcntl.h>
+#include <linux/sockios.h>
 #include <linux/tcp.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -72,6 +74,15 @@ std::uint64_t BorrowedSocket::delivered_bytes() const {
   socklen_t size = sizeof info;
   if (getsockopt(descriptor_, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return 0;
   return is_open() ? info.tcpi_bytes_acked : 0;
+}
+
+bool BorrowedSocket::peer_has_read_all() const {
+  int domain = 0;
+  socklen_t size = sizeof domain;
+  if (getsockopt(descriptor_, SOL_SOCKET, SO_DOMAIN, &domain, &size) != 0) return false;
+  int unread = 0;
+  return domain == AF_UNIX && ioctl(descriptor_, SIOCOUTQ, &unread) == 0 && unread == 0 &&
+         is_open();
 }
 
 SocketCloser::SocketCloser()

@@ -37,6 +37,9 @@ class BorrowedSocket {
   std::uint64_t received_bytes() const;
   /// Like received_bytes(), for the output that has reached the peer's machine.
   std::uint64_t delivered_bytes() const;
+  /// Returns true if the peer's process has read everything that was written to the socket. Only a
+  /// Unix socket reveals that, so the result is false for TCP.
+  bool peer_has_read_all() const;
 
  private:
   friend class SocketCloser;

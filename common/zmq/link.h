@@ -75,6 +75,9 @@ class Link {
     sampled_bytes_ = bytes;
   }
 
+  /// Records that the peer has read every frame, so it was alive when the last one was sent.
+  void on_all_read() { last_received_ = std::max(last_received_, last_sent_); }
+
   /// Restarts the expiry, after a time in which the peer had to be silent.
   void renew(TimePoint now) { last_received_ = now; }
 

@@ -313,6 +313,11 @@ std::uint64_t Listener::delivered_bytes(std::string_view peer) const {
   return found == connections_.end() ? 0 : found->second.socket.delivered_bytes();
 }
 
+bool Listener::has_read_all(std::string_view peer) const {
+  const auto found = connections_.find(id_of_peer(peer));
+  return found != connections_.end() && found->second.socket.peer_has_read_all();
+}
+
 SocketEnds Listener::ends(std::string_view peer) const {
   const auto found = connections_.find(id_of_peer(peer));
   return found == connections_.end() ? SocketEnds() : found->second.socket.ends();

@@ -75,6 +75,8 @@ class Listener final : private ConnectionGuard::Host {
   /// These return 0 on a Unix socket. See BorrowedSocket.
   std::uint64_t received_bytes(std::string_view peer) const;
   std::uint64_t delivered_bytes(std::string_view peer) const;
+  /// See BorrowedSocket::peer_has_read_all().
+  bool has_read_all(std::string_view peer) const;
   SocketEnds ends(std::string_view peer) const;
   /// Returns the memory used by messages that are queued for the peer.
   std::uint64_t unsent_bytes(std::string_view peer) const;

@@ -30,6 +30,8 @@ class ClientOutput {
   virtual std::uint64_t received_bytes(const std::string& /*peer*/) { return 0; }
   /// Returns the bytes that have reached a client's machine, or 0 if unknown.
   virtual std::uint64_t delivered_bytes(std::string_view /*peer*/) { return 0; }
+  /// Returns true if the client is on a Unix socket, and has read all that was written to it.
+  virtual bool has_read_all(std::string_view /*peer*/) { return false; }
   virtual SocketEnds ends(std::string_view /*peer*/) { return {}; }
   /// Returns the memory used by frames that are queued for a client.
   virtual std::uint64_t unsent_bytes(std::string_view /*peer*/) { return 0; }

@@ -202,9 +202,8 @@ void ClientServer::on_hello(const WireMessage& message, const v1::LinkHeader& li
   identity.accepts_no_catalog = hello.accepts_no_catalog();
   Link session_link(link.epoch(), heartbeat, shared_.time.now);
   session_link.on_frame(link.epoch(), 1, shared_.time.now);
-  Session& session = core_.create(
-      std::move(identity), hello.accepts_window(),
-      std::make_unique<ZmqSession>(shared_, peer, session_link, hello.accepts_login_heartbeats()));
+  Session& session = core_.create(std::move(identity), hello.accepts_window(),
+                                  std::make_unique<ZmqSession>(shared_, peer, session_link, hello));
   SEGUE_CHECK(shared_.by_peer.emplace(peer, &session).second);
   ZmqSession::of(session).set_timer(session.id(), shared_.time.now);
   core_.log_in(session, {hello.user(), hello.password(), message.address},

@@ -78,6 +78,9 @@ void ZmqSession::set_timer(SessionId id, TimePoint time) {
 TimePoint ZmqSession::on_timer(Session& session) {
   const TimePoint now = shared_.time.now;
   link_.watch_bytes(now, [&] { return shared_.output.received_bytes(peer_); });
+  // ZeroMQ hides the pings, and a Unix socket does not count their bytes. The thread that sends
+  // them also reads, so its reading is the same sign of life.
+  if (sends_pings_ && shared_.output.has_read_all(peer_)) link_.on_all_read();
   if (link_.expired(now)) {
     session.close(Code::kConnectionForced, "the client sent nothing for two heartbeat intervals");
   } else if (link_.heartbeat_due(now)) {

@@ -29,12 +29,13 @@ class ZmqSession final : public SessionOutput {
     std::set<std::pair<TimePoint, SessionId>> timers = {};
   };
 
-  ZmqSession(Shared& shared, std::string peer, const Link& link, bool accepts_login_heartbeats)
+  ZmqSession(Shared& shared, std::string peer, const Link& link, const v1::Hello& hello)
       : shared_(shared),
         peer_(std::move(peer)),
+        sends_pings_(hello.sends_pings()),
         link_(link),
-        next_login_heartbeat_(accepts_login_heartbeats ? shared.time.now + kLoginHeartbeat
-                                                       : TimePoint::max()) {}
+        next_login_heartbeat_(hello.accepts_login_heartbeats() ? shared.time.now + kLoginHeartbeat
+                                                               : TimePoint::max()) {}
 
   /// Requires a session that was created with a ZmqSession.
   static ZmqSession& of(Session& session) { return static_cast<ZmqSession&>(session.output()); }
@@ -68,6 +69,7 @@ class ZmqSession final : public SessionOutput {
 
   Shared& shared_;
   const std::string peer_;
+  const bool sends_pings_;
   const Session* session_ = nullptr;  // null until the login has succeeded
   Link link_;
   TimePoint next_login_heartbeat_;
