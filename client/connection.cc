@@ -22,8 +22,10 @@ Result<Connection> Connection::open(ConnectionOptions options) {
   }
   for (std::string& router : options.routers) router = endpoint_with_scheme(router);
   const std::size_t max_frame_bytes = options.max_receive_frame_bytes;
+  NameLookup::Resolver resolver = NameLookup::system_resolver;
+  if (options.shuffle_routers) resolver = shuffling_resolver(resolver, SystemRandom().next_u64());
   return ConnectionCore::open(std::move(options), [&](ZmqContext& context, Wakeup& wakeup) {
-    return std::make_unique<RouterLink>(context, wakeup, max_frame_bytes, keys);
+    return std::make_unique<RouterLink>(context, wakeup, max_frame_bytes, keys, resolver);
   });
 }
 
@@ -56,6 +58,12 @@ Result<Consumer> Connection::subscribe(const std::string& queue, const ConsumerO
 Result<Consumer> Connection::subscribe(const std::string& queue, const ConsumerOptions& options,
                                        Consumer::Handler handler) {
   return core_->subscribe(queue, options, std::move(handler));
+}
+
+Result<Consumer> Connection::subscribe_exchange(const std::string& exchange,
+                                                const ExchangeSubscription& subscription,
+                                                Consumer::Handler handler) {
+  return core_->subscribe_exchange(exchange, subscription, std::move(handler));
 }
 
 Result<std::optional<Delivery>> Connection::get(const std::string& queue, bool no_ack) {

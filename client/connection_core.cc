@@ -16,8 +16,17 @@ namespace {
 // Limits how many frames are received before the I/O thread attends to its other work.
 constexpr int kMaxFramesPerIteration = 256;
 
-Error connection_closed() {
-  return Error{ErrorCode::kClosed, {}, "the connection is closed"};
+// The longest heartbeat interval that a router accepts.
+constexpr std::chrono::milliseconds kMaxHeartbeat = std::chrono::minutes(10);
+
+ConnectionOptions with_bounded_timeouts(ConnectionOptions options) {
+  for (std::chrono::milliseconds* timeout :
+       {&options.connect_timeout, &options.attempt_timeout, &options.reconnect_min,
+        &options.reconnect_max, &options.request_timeout, &options.full_timeout}) {
+    *timeout = bounded_timeout(*timeout);
+  }
+  options.heartbeat = std::min(options.heartbeat, kMaxHeartbeat);
+  return options;
 }
 
 std::string producer_id_for(const ConnectionOptions& options, Random& random) {
@@ -70,13 +79,18 @@ Status check(const ConnectionOptions& options) {
 
 }  // namespace
 
+Error connection_closed() {
+  return Error{ErrorCode::kClosed, {}, "the connection is closed"};
+}
+
 ConnectionCore::ConnectionCore(ConnectionOptions options, const MakeTransport& make_transport)
-    : options_(std::move(options)),
+    : options_(with_bounded_timeouts(std::move(options))),
       producer_id_(producer_id_for(options_, random_)),
       mailbox_(std::make_shared<IoMailbox>()),
       window_(options_, [mailbox = mailbox_] { mailbox->wake(); }),
       publishes_(window_, options_.first_seq),
       consumers_(requests_, mailbox_, options_.request_timeout),
+      calls_(window_, consumers_),
       session_(options_, producer_id_, {publishes_, requests_, consumers_, *this}),
       policy_(options_.routers,
               {options_.reconnect_min, options_.reconnect_max, options_.attempt_timeout,
@@ -97,7 +111,7 @@ Result<Connection> ConnectionCore::open(ConnectionOptions options,
     return Error{ErrorCode::kNotAllowed, {}, "cannot call open() on the I/O thread"};
   }
   if (Status valid = check(options); !valid) return valid.error();
-  std::shared_ptr<ConnectionCore> core(new ConnectionCore(std::move(options), make_transport));
+  auto core = share_within_process(new ConnectionCore(std::move(options), make_transport));
   core->thread_->add(core->transport_->poller().fd(), [raw = core.get()] { return raw->run(); });
   if (Status connected = core->wait_until_connected(); !connected) {
     core->stop();
@@ -146,6 +160,7 @@ std::optional<TimePoint> ConnectionCore::run() {
   for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
   session_.end(connection_closed());
   requests_.fail_all(connection_closed());
+  calls_.close(connection_closed());
   consumers_.close(connection_closed());
   window_.close();
   return std::nullopt;
@@ -154,10 +169,12 @@ std::optional<TimePoint> ConnectionCore::run() {
 void ConnectionCore::poll(TimePoint now) {
   // Receive first, to avoid a needless loop iteration. Frame handlers may request a wake-up of this
   // thread, and take_commands() clears that request.
+  consumers_.set_now(now);
   receive(now);
   for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
   congested_.store(session_.congested(now), std::memory_order_relaxed);
   if (!congested_) requests_.expire(now);
+  calls_.poll(now);
   session_.poll(now);
   if (session_.failure()) lose_session(Error(*session_.failure()), now);
   if (session_.phase() != Session::Phase::kReady) try_router(now);
@@ -202,6 +219,7 @@ void ConnectionCore::try_router(TimePoint now) {
   std::uint64_t epoch = 0;
   while (epoch == 0) epoch = random_.next_u64();
   session_.begin(*transport_, epoch, now);
+  if (session_.failure()) lose_session(Error(*session_.failure()), now);
 }
 
 void ConnectionCore::lose_session(const Error& reason, TimePoint now) {
@@ -217,6 +235,7 @@ void ConnectionCore::lose_session(const Error& reason, TimePoint now) {
     server_.reset();
   }
   session_.end(reason);
+  calls_.end_session();
   const std::optional<ReconnectPolicy::Attempt> failed = std::exchange(attempt_, std::nullopt);
   if (!was_ready && failed && options_.on_attempt_failed) {
     options_.on_attempt_failed(failed->router, reason);
@@ -231,6 +250,7 @@ void ConnectionCore::lose_session(const Error& reason, TimePoint now) {
 TimePoint ConnectionCore::deadline(TimePoint now) const {
   TimePoint until = session_.deadline(now);
   if (const auto due = requests_.deadline(); due && !congested_) until = std::min(until, *due);
+  if (const auto due = calls_.deadline()) until = std::min(until, *due);
   if (session_.phase() != Session::Phase::kReady) {
     const TimePoint next = !attempt_ ? now
                            : session_.phase() == Session::Phase::kHello
@@ -293,6 +313,12 @@ void ConnectionCore::report_blocked() {
 
 // ---- any thread
 
+Status ConnectionCore::post(IoMailbox::Command command) {
+  if (is_inherited()) return inherited_error();
+  if (!mailbox_->post(std::move(command))) return connection_closed();
+  return {};
+}
+
 void ConnectionCore::request(v1::Request request, std::chrono::milliseconds timeout,
                              RequestTable::Done done) {
   if (Status valid = check_text(request); !valid) {
@@ -303,27 +329,51 @@ void ConnectionCore::request(v1::Request request, std::chrono::milliseconds time
   // The submission is in a shared_ptr so that its `done` callback can still be called below if
   // post() fails and destroys the lambda.
   auto submission = std::make_shared<RequestTable::Submission>(RequestTable::Submission{
-      std::move(request), repeatable, clock_.now() + timeout, std::move(done)});
-  const bool posted =
-      mailbox_->post([this, submission] { requests_.submit(std::move(*submission)); });
-  if (!posted) submission->done(connection_closed(), {});
+      std::move(request), repeatable, clock_.now() + bounded_timeout(timeout), std::move(done)});
+  const Status posted = post([this, submission] { requests_.submit(std::move(*submission)); });
+  if (!posted) submission->done(posted.error(), {});
 }
 
 Result<Consumer> ConnectionCore::subscribe(const std::string& queue, const ConsumerOptions& options,
                                            Consumer::Handler handler) {
-  if (IoThread::is_current()) {
-    return Error{ErrorCode::kNotAllowed, queue, "cannot call subscribe() on the I/O thread"};
-  }
   v1::Consume consume;
   consume.set_queue(queue);
   if (Status valid = check_text(consume); !valid) return valid.error();
   if (Status valid = check_table(options.arguments); !valid) return valid.error();
-  auto core = std::make_shared<ConsumerCore>(++last_consumer_, queue, options, std::move(handler),
-                                             mailbox_, &consumers_);
+  return start_consumer(queue, options, {std::move(handler)}, std::nullopt);
+}
+
+Result<Consumer> ConnectionCore::subscribe_exchange(const std::string& exchange,
+                                                    const ExchangeSubscription& subscription,
+                                                    Consumer::Handler handler) {
+  if (subscription.keys.empty()) {
+    return Error{ErrorCode::kInvalidArgument, "keys", "keys is empty: specify a binding key"};
+  }
+  for (const std::string& key : subscription.keys) {
+    v1::Bind bind;
+    bind.set_exchange(exchange);
+    bind.set_routing_key(key);
+    if (Status valid = check_text(bind); !valid) return valid.error();
+  }
+  if (Status valid = check_table(subscription.arguments); !valid) return valid.error();
+  if (Status valid = check_table(subscription.queue_arguments); !valid) return valid.error();
+  return start_consumer("", {.no_ack = true}, {std::move(handler), subscription.on_gap},
+                        TemporaryQueue(exchange, subscription));
+}
+
+Result<Consumer> ConnectionCore::start_consumer(const std::string& queue,
+                                                const ConsumerOptions& options,
+                                                ConsumerCore::Callbacks callbacks,
+                                                const std::optional<TemporaryQueue>& temporary) {
+  if (IoThread::is_current()) {
+    return Error{ErrorCode::kNotAllowed, queue, "cannot subscribe on the I/O thread"};
+  }
+  auto core = share_within_process(
+      new ConsumerCore(queue, options, std::move(callbacks), mailbox_, &consumers_));
   auto done = std::make_shared<std::promise<Status>>();
-  const bool posted =
-      mailbox_->post([this, core, done] { consumers_.subscribe(core, clock_.now(), done); });
-  if (!posted) return connection_closed();
+  const Status posted = post(
+      [this, core, temporary, done] { consumers_.subscribe(core, temporary, clock_.now(), done); });
+  if (!posted) return posted.error();
   if (Status subscribed = done->get_future().get(); !subscribed) return subscribed.error();
   core->start_handler();
   return Consumer(weak_from_this(), std::move(core));
@@ -331,22 +381,39 @@ Result<Consumer> ConnectionCore::subscribe(const std::string& queue, const Consu
 
 void ConnectionCore::unsubscribe(const std::shared_ptr<ConsumerCore>& consumer) {
   auto done = std::make_shared<std::promise<Status>>();
-  const bool posted =
-      mailbox_->post([this, consumer, done] { consumers_.cancel(consumer, clock_.now(), done); });
+  const Status posted =
+      post([this, consumer, done] { consumers_.cancel(*consumer, clock_.now(), done); });
   if (posted && !IoThread::is_current()) done->get_future().wait();
 }
 
-Status ConnectionCore::set_prefetch(std::uint64_t consumer, std::uint32_t messages,
-                                    std::uint64_t bytes) {
+Status ConnectionCore::set_prefetch(const std::shared_ptr<ConsumerCore>& consumer,
+                                    std::uint32_t messages, std::uint64_t bytes) {
   if (IoThread::is_current()) {
     return Error{ErrorCode::kNotAllowed, {}, "cannot call set_prefetch() on the I/O thread"};
   }
   auto done = std::make_shared<std::promise<Status>>();
-  const bool posted = mailbox_->post([this, consumer, messages, bytes, done] {
-    consumers_.set_prefetch(consumer, messages, bytes, clock_.now() + options_.request_timeout,
-                            done);
+  const Status posted = post([this, consumer, messages, bytes, done] {
+    consumers_.set_prefetch(*consumer, messages, bytes, clock_.now(), done);
   });
-  return posted ? done->get_future().get() : Status(connection_closed());
+  return posted ? done->get_future().get() : posted;
+}
+
+void ConnectionCore::open_calls(const Consumer& replies) {
+  (void)post([this, consumer = replies.core_] { calls_.open(consumer); });
+}
+
+void ConnectionCore::close_calls() {
+  (void)post([this] { calls_.close(Error{ErrorCode::kClosed, {}, "the requester was closed"}); });
+}
+
+std::future<Result<Delivery>> ConnectionCore::call(Message request,
+                                                   std::chrono::milliseconds timeout) {
+  auto call = std::make_shared<CallTable::Call>(
+      CallTable::Call{std::move(request), clock_.now() + bounded_timeout(timeout), {}});
+  std::future<Result<Delivery>> reply = call->reply.get_future();
+  const Status posted = post([this, call] { calls_.add(std::move(*call)); });
+  if (!posted) call->reply.set_value(posted.error());
+  return reply;
 }
 
 Result<std::optional<Delivery>> ConnectionCore::get(const std::string& queue, bool no_ack) {
@@ -367,6 +434,7 @@ Result<std::optional<Delivery>> ConnectionCore::get(const std::string& queue, bo
 }
 
 Status ConnectionCore::close(std::chrono::milliseconds timeout) {
+  if (is_inherited()) return {};
   if (IoThread::is_current()) {
     return Error{ErrorCode::kNotAllowed, {}, "cannot call close() on the I/O thread"};
   }
@@ -374,10 +442,9 @@ Status ConnectionCore::close(std::chrono::milliseconds timeout) {
     const std::lock_guard lock(close_mutex_);
     if (closed_) return {};
   }
-  const TimePoint deadline = clock_.now() + timeout;
+  const TimePoint deadline = clock_.now() + bounded_timeout(timeout);
   window_.refuse_publishes();
-  // Ignore rejections here. close() reports only messages whose outcome is unknown.
-  (void)window_.wait_for_confirms(timeout);
+  Status rejection = window_.wait_before_close(timeout);
   const std::uint64_t unconfirmed = window_.unconfirmed();
   auto flushed = std::make_shared<std::promise<Status>>();
   if (mailbox_->post([this, flushed] { consumers_.flush(flushed); })) {
@@ -385,7 +452,7 @@ Status ConnectionCore::close(std::chrono::milliseconds timeout) {
     (void)flushed->get_future().wait_for(left);
   }
   stop();
-  if (unconfirmed == 0) return {};
+  if (unconfirmed == 0) return rejection;
   return Error{ErrorCode::kTimeout,
                {},
                fmt::format("{} still unconfirmed after {} ms; unconfirmed messages may or may not "
@@ -403,21 +470,25 @@ void ConnectionCore::stop() {
 }
 
 ConnectionState ConnectionCore::state() const {
+  if (is_inherited()) return ConnectionState::kClosed;
   const std::lock_guard lock(mutex_);
   return state_;
 }
 
 std::optional<ServerInfo> ConnectionCore::server() const {
+  if (is_inherited()) return std::nullopt;
   const std::lock_guard lock(mutex_);
   return server_;
 }
 
 BlockedState ConnectionCore::blocked() const {
+  if (is_inherited()) return {};
   const std::lock_guard lock(mutex_);
   return blocked_;
 }
 
 std::uint64_t ConnectionCore::reconnects() const {
+  if (is_inherited()) return 0;
   const std::lock_guard lock(mutex_);
   return sessions_ == 0 ? 0 : sessions_ - 1;
 }

@@ -10,7 +10,9 @@
 #include <optional>
 #include <string>
 
+#include "client/call_table.h"
 #include "client/consumer_set.h"
+#include "client/link/fork_safety.h"
 #include "client/link/io_mailbox.h"
 #include "client/link/io_thread.h"
 #include "client/link/reconnect_policy.h"
@@ -24,6 +26,8 @@
 
 namespace segue::client {
 
+Error connection_closed();
+
 /// Implements Connection. Owns its components and runs them on an I/O thread, which is the only
 /// thread that touches the session, the request table and the consumer set.
 class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>,
@@ -36,6 +40,8 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
 
   ~ConnectionCore() override;
 
+  /// Returns true in a child of the process that opened the connection. No lock may then be taken.
+  bool is_inherited() const { return fork_.is_inherited(); }
   const ConnectionOptions& options() const { return options_; }
   const std::string& producer_id() const { return producer_id_; }
   PublishWindow& window() { return window_; }
@@ -48,9 +54,18 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   void request(v1::Request request, std::chrono::milliseconds timeout, RequestTable::Done done);
   Result<Consumer> subscribe(const std::string& queue, const ConsumerOptions& options,
                              Consumer::Handler handler);
+  Result<Consumer> subscribe_exchange(const std::string& exchange,
+                                      const ExchangeSubscription& subscription,
+                                      Consumer::Handler handler);
   Result<std::optional<Delivery>> get(const std::string& queue, bool no_ack);
   void unsubscribe(const std::shared_ptr<ConsumerCore>& consumer);
-  Status set_prefetch(std::uint64_t consumer, std::uint32_t messages, std::uint64_t bytes);
+  Status set_prefetch(const std::shared_ptr<ConsumerCore>& consumer, std::uint32_t messages,
+                      std::uint64_t bytes);
+
+  // These implement Requester. See CallTable.
+  void open_calls(const Consumer& replies);
+  void close_calls();
+  std::future<Result<Delivery>> call(Message request, std::chrono::milliseconds timeout);
 
   Status close(std::chrono::milliseconds timeout);
   ConnectionState state() const;
@@ -66,6 +81,12 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   ConnectionCore(ConnectionOptions options, const MakeTransport& make_transport);
 
   Status wait_until_connected();
+  /// Runs `command` on the I/O thread. Fails if the connection is closed or inherited.
+  Status post(IoMailbox::Command command);
+  /// Subscribes a new consumer to `queue`, or else to `temporary`, and waits for the broker.
+  Result<Consumer> start_consumer(const std::string& queue, const ConsumerOptions& options,
+                                  ConsumerCore::Callbacks callbacks,
+                                  const std::optional<TemporaryQueue>& temporary);
   /// Disconnects, removes this connection from its I/O thread, and fails all pending operations
   /// with CLOSED.
   void stop();
@@ -85,6 +106,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   void on_unblocked(const v1::Unblocked& unblocked) override;
   void report_blocked();
 
+  const ForkGuard fork_;
   const ConnectionOptions options_;
   SystemClock clock_;
   SystemRandom random_;
@@ -95,13 +117,13 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   PublishSender publishes_;
   RequestTable requests_;
   ConsumerSet consumers_;
+  CallTable calls_;
   Session session_;
   ReconnectPolicy policy_;
   std::unique_ptr<RouterTransport> transport_;
   Publisher publisher_;
   Admin admin_;
   std::atomic<std::chrono::milliseconds> admin_timeout_;
-  std::atomic<std::uint64_t> last_consumer_{0};
   std::atomic<bool> congested_{false};
 
   // I/O thread only.

@@ -40,14 +40,23 @@ Result<Deliveries> Consumer::next_batch(std::size_t max, std::chrono::millisecon
   return core_->next_batch(max, timeout);
 }
 
+Result<int> Consumer::descriptor() {
+  if (core_->has_handler()) {
+    return Error{ErrorCode::kNotAllowed, core_->queue(),
+                 "cannot poll a consumer that has a handler"};
+  }
+  return core_->descriptor();
+}
+
 Status Consumer::set_prefetch(std::uint32_t messages, std::uint64_t bytes) {
+  if (core_->is_inherited()) return inherited_error();
   const auto connection = connection_.lock();
   if (!connection) return Error{ErrorCode::kClosed, core_->queue(), "the connection is closed"};
-  return connection->set_prefetch(core_->number(), messages, bytes);
+  return connection->set_prefetch(core_, messages, bytes);
 }
 
 void Consumer::close() {
-  if (!core_) return;
+  if (!core_ || core_->is_inherited()) return;
   core_->stop_deliveries();
   core_->join_handler();
   const auto connection = std::exchange(connection_, {}).lock();

@@ -6,6 +6,9 @@
 #include <limits>
 #include <utility>
 
+#include "client/link/fork_safety.h"
+#include "common/process/descriptor_limit.h"
+
 namespace segue::client {
 
 namespace {
@@ -22,35 +25,37 @@ constexpr std::uint64_t kReceivedStep = 64 << 10;
 // received, which makes the broker stop sending.
 constexpr std::uint64_t kBufferBytes = std::uint64_t{16} << 20;
 
-std::uint64_t urgent_tags(const ConsumerOptions& options) {
-  if (options.prefetch == 0) return kUrgentTags;
-  return std::clamp<std::uint64_t>(options.prefetch / 4, 1, kUrgentTags);
+std::uint64_t urgent_tags(std::uint32_t prefetch) {
+  if (prefetch == 0) return kUrgentTags;
+  return std::clamp<std::uint64_t>(prefetch / 4, 1, kUrgentTags);
 }
 
 }  // namespace
 
-ConsumerCore::ConsumerCore(std::uint64_t number, std::string queue, ConsumerOptions options,
-                           Consumer::Handler handler, std::shared_ptr<IoMailbox> mailbox,
-                           ConsumerOwner* owner)
-    : number_(number),
-      queue_(std::move(queue)),
+ConsumerCore::ConsumerCore(std::string queue, ConsumerOptions options, Callbacks callbacks,
+                           std::shared_ptr<IoMailbox> mailbox, ConsumerOwner* owner)
+    : queue_(std::move(queue)),
       options_(std::move(options)),
-      handler_(std::move(handler)),
+      callbacks_(std::move(callbacks)),
       mailbox_(std::move(mailbox)),
       owner_(owner),
-      urgent_tags_(urgent_tags(options_)) {}
+      prefetch_(options_.prefetch.value_or(0)) {
+  if (!options_.prefetch && !options_.no_ack) window_.emplace();
+}
 
 // ---- fetching deliveries
 
 Result<Deliveries> ConsumerCore::next_batch(std::size_t max, std::chrono::milliseconds timeout) {
+  if (is_inherited()) return inherited_error();
   std::unique_lock lock(mutex_);
-  arrived_.wait_for(lock, timeout, [&] { return stopped_ || ended_ || !buffer_.empty(); });
+  wait_for_delivery(lock, timeout);
   if (stopped_) return Error{ErrorCode::kClosed, queue_, "the consumer is closed"};
   if (buffer_.empty()) {
     if (ended_) return *ended_;
-    return Error{
-        ErrorCode::kTimeout, queue_,
-        fmt::format("no message arrived from queue '{}' within {} ms", queue_, timeout.count())};
+    if (std::exchange(descriptor_is_readable_, false)) descriptor_->clear();
+    const std::string source = queue_.empty() ? "" : fmt::format(" from queue '{}'", queue_);
+    return Error{ErrorCode::kTimeout, queue_,
+                 fmt::format("no message arrived{} within {} ms", source, timeout.count())};
   }
   Deliveries taken = pop(std::max<std::size_t>(max, 1));
   const bool must_report = received_due_ > received_reported_;
@@ -58,19 +63,49 @@ Result<Deliveries> ConsumerCore::next_batch(std::size_t max, std::chrono::millis
   return taken;
 }
 
+void ConsumerCore::wait_for_delivery(std::unique_lock<std::mutex>& lock,
+                                     std::chrono::milliseconds timeout) {
+  std::optional<TimePoint> deadline;  // unset until needed, to spare a busy consumer the clock
+  for (bool timed_out = false; !stopped_;) {
+    drop_requeued();
+    if (!buffer_.empty()) {
+      if (buffer_.front().frame != nullptr) return;
+      buffer_.pop_front();
+      lock.unlock();
+      callbacks_.on_gap();
+      lock.lock();
+      continue;
+    }
+    if (ended_ || timed_out) return;
+    note_waiting(lock);
+    if (stopped_ || is_ready_locked()) continue;
+    if (!deadline) deadline = std::chrono::steady_clock::now() + bounded_timeout(timeout);
+    timed_out = arrived_.wait_until(lock, *deadline) == std::cv_status::timeout;
+  }
+}
+
+void ConsumerCore::note_waiting(std::unique_lock<std::mutex>& lock) {
+  if (!window_) return;
+  window_->on_waiting();
+  if (!window_->is_too_small()) return;
+  mark_dirty(lock, /*urgent=*/true);
+  lock.lock();
+}
+
 Deliveries ConsumerCore::pop(std::size_t max) {
   BufferedFrame& front = buffer_.front();
   const std::uint32_t first = front.next;
-  const auto count =
-      static_cast<std::uint32_t>(std::min<std::size_t>(max, front.frame->count() - first));
+  const auto count = static_cast<std::uint32_t>(std::min<std::size_t>(max, front.end - first));
   Deliveries taken = front.frame->view(first, count);
   front.next += count;
-  if (const auto offset = front.frame->offset(front.next - 1)) next_offset_ = *offset + 1;
+  if (const auto offset = front.frame->offset(front.next - 1); offset && !options_.no_ack)
+    next_offset_ = *offset + 1;
   buffered_messages_ -= count;
-  if (front.next == front.frame->count()) {
+  if (front.next == front.end) {
     buffered_bytes_ -= front.frame->body_bytes();
     buffer_.pop_front();
   }
+  if (window_) window_->on_taken(count);
   note_taken();
   return taken;
 }
@@ -79,16 +114,84 @@ void ConsumerCore::note_taken() {
   if (buffered_bytes_ <= kBufferBytes) received_due_ = last_tag_;
 }
 
+void ConsumerCore::drop_requeued() {
+  // With no_ack, the buffer has the only copy of the messages.
+  if (!options_.no_ack && !buffer_.empty() && has_ended(buffer_.front().frame->session()))
+    clear_buffer();
+}
+
+void ConsumerCore::clear_buffer() {
+  buffer_.clear();
+  buffered_messages_ = 0;
+  buffered_bytes_ = 0;
+}
+
+// ---- the prefetch window
+
+std::optional<ConsumerCore::Window> ConsumerCore::update_window(TimePoint now) {
+  const std::lock_guard lock(mutex_);
+  if (!window_) return std::nullopt;
+  window_->update(now);
+  return Window{window_->size(), window_->deadline()};
+}
+
+void ConsumerCore::on_window_applied(std::uint32_t size, Duration round_trip) {
+  std::unique_lock lock(mutex_);
+  if (!window_) return;
+  window_->set_round_trip(round_trip);
+  const std::uint64_t limit = std::max(size, window_->size());
+  const std::uint64_t kept = limit - std::min(limit, window_->held());
+  // A stream does not deliver a released message again.
+  if (buffered_messages_ <= kept || next_offset_) return;
+  release_buffered(kept);
+  mark_dirty(lock, /*urgent=*/true);
+}
+
+void ConsumerCore::fix_prefetch(std::uint32_t prefetch) {
+  const std::lock_guard lock(mutex_);
+  window_.reset();
+  prefetch_ = prefetch;
+}
+
+std::uint32_t ConsumerCore::prefetch() const {
+  const std::lock_guard lock(mutex_);
+  return prefetch_locked();
+}
+
 // ---- settling
 
 void ConsumerCore::settle(std::uint64_t session, const SettledRange& range) {
-  if (options_.no_ack) return;
+  if (options_.no_ack || is_inherited()) return;
   std::unique_lock lock(mutex_);
   if (session != session_) return;
   settled_.add(range);
+  note_settled(range);
   // If no deliveries are buffered, skip the batching delay: the broker may have reached the
   // prefetch limit and be waiting for this ack.
-  mark_dirty(lock, settled_.tags() >= urgent_tags_ || buffer_.empty());
+  mark_dirty(lock, settled_.tags() >= urgent_tags(prefetch_locked()) || buffer_.empty());
+}
+
+void ConsumerCore::note_settled(const SettledRange& range) {
+  if (window_ && range.outcome != v1::OUTCOME_EXTEND)
+    window_->on_settled(range.last - range.first + 1);
+}
+
+void ConsumerCore::release_buffered(std::size_t kept) {
+  while (buffered_messages_ > kept) {
+    BufferedFrame& newest = buffer_.back();
+    const auto count = static_cast<std::uint32_t>(
+        std::min<std::size_t>(buffered_messages_ - kept, newest.end - newest.next));
+    settled_.add({.first = newest.frame->tag(newest.end - count),
+                  .last = newest.frame->tag(newest.end - 1),
+                  .outcome = v1::OUTCOME_RELEASE,
+                  .unseen = true});
+    newest.end -= count;
+    buffered_messages_ -= count;
+    if (newest.next < newest.end) break;
+    buffered_bytes_ -= newest.frame->body_bytes();
+    buffer_.pop_back();
+  }
+  note_taken();
 }
 
 void ConsumerCore::mark_dirty(std::unique_lock<std::mutex>& lock, bool urgent) {
@@ -108,12 +211,16 @@ std::future<Status> ConsumerCore::settle_confirmed(std::uint64_t session,
                                                    const SettledRange& range) {
   auto done = std::make_shared<std::promise<Status>>();
   std::future<Status> future = done->get_future();
-  if (options_.no_ack) {
-    done->set_value({});
+  if (is_inherited() || options_.no_ack) {
+    done->set_value(is_inherited() ? Status(inherited_error()) : Status());
     return future;
   }
-  const bool posted = mailbox_->post([owner = owner_, number = number_, session, range, done] {
-    owner->settle_confirmed(number, session, range, done);
+  if (std::unique_lock lock(mutex_); window_ && session == session_) {
+    note_settled(range);
+    mark_dirty(lock, /*urgent=*/false);
+  }
+  const bool posted = mailbox_->post([self = shared_from_this(), session, range, done] {
+    self->owner_->settle_confirmed(self->number_, session, range, done);
   });
   if (!posted) done->set_value(Error{ErrorCode::kClosed, queue_, "the connection is closed"});
   return future;
@@ -150,17 +257,24 @@ std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, Time
 
 // ---- the I/O thread's side
 
-void ConsumerCore::begin_session(std::uint64_t session) {
-  std::deque<BufferedFrame> discarded;
+void ConsumerCore::restart(std::uint64_t session, std::uint64_t number) {
   const std::lock_guard lock(mutex_);
   session_ = session;
-  if (session == 0) return;
-  discarded.swap(buffer_);
-  buffered_messages_ = 0;
-  buffered_bytes_ = 0;
+  number_ = number;
+  drop_requeued();
   last_tag_ = received_due_ = received_reported_ = 0;
   unreported_bytes_ = 0;
   settled_.clear();
+  if (window_) window_.emplace();
+}
+
+void ConsumerCore::report_gap() {
+  if (callbacks_.on_gap == nullptr) return;
+  {
+    const std::lock_guard lock(mutex_);
+    if (buffer_.empty() || buffer_.back().frame != nullptr) buffer_.emplace_back();
+  }
+  notify_ready();
 }
 
 std::optional<std::uint64_t> ConsumerCore::next_offset() const {
@@ -181,10 +295,14 @@ segue::Status ConsumerCore::deliver(DeliveredFramePtr frame) {
   }
   last_tag_ = frame->last_tag();
   if (!next_offset_) next_offset_ = frame->offset(0);
+  // With no_ack, the buffer outlasts a reconnect, so the stream must continue after it.
+  if (const auto offset = frame->offset(frame->count() - 1); offset && options_.no_ack)
+    next_offset_ = *offset + 1;
   buffered_messages_ += frame->count();
   buffered_bytes_ += frame->body_bytes();
   unreported_bytes_ += frame->body_bytes();
-  buffer_.push_back({std::move(frame), 0});
+  const std::uint32_t count = frame->count();
+  buffer_.push_back({std::move(frame), 0, count});
   if (buffered_bytes_ <= kBufferBytes) {
     received_due_ = last_tag_;
     mark_dirty(lock, false);
@@ -203,17 +321,15 @@ void ConsumerCore::cancel(const Error& reason) {
     cancelled_ = true;
   }
   notify_ready();
-  if (handler_ == nullptr && options_.on_cancelled) options_.on_cancelled(reason);
+  if (!has_handler() && options_.on_cancelled) options_.on_cancelled(reason);
 }
 
 void ConsumerCore::close(const Error& reason) {
-  std::deque<BufferedFrame> dropped;
   {
     const std::lock_guard lock(mutex_);
     if (!ended_) ended_ = reason;
     session_ = 0;
-    buffered_messages_ = 0;
-    dropped.swap(buffer_);
+    clear_buffer();
   }
   notify_ready();
 }
@@ -223,9 +339,27 @@ void ConsumerCore::close(const Error& reason) {
 void ConsumerCore::notify_ready() {
   std::unique_lock lock(mutex_);
   const std::function<void()> callback = std::exchange(on_ready_, nullptr);
+  signal_descriptor();
   lock.unlock();
   arrived_.notify_all();
   if (callback) callback();
+}
+
+void ConsumerCore::signal_descriptor() {
+  if (descriptor_ && !std::exchange(descriptor_is_readable_, true)) descriptor_->signal();
+}
+
+Result<int> ConsumerCore::descriptor() {
+  if (is_inherited()) return inherited_error();
+  const std::lock_guard lock(mutex_);
+  if (descriptor_ == nullptr) {
+    descriptor_ = Wakeup::create();
+    if (descriptor_ == nullptr)
+      return Error{ErrorCode::kResourceError, queue_, out_of_descriptors().message()};
+    // The application may already hold its whole window, which only its next call can show.
+    if (stopped_ || is_ready_locked() || (window_ && window_->held() > 0)) signal_descriptor();
+  }
+  return descriptor_->fd();
 }
 
 bool ConsumerCore::is_ready() const {
@@ -240,6 +374,7 @@ bool ConsumerCore::claim_for_poller() {
 
 void ConsumerCore::call_when_ready(std::function<void()> callback) {
   std::unique_lock lock(mutex_);
+  if (buffer_.empty()) note_waiting(lock);
   if (!is_ready_locked()) {
     on_ready_ = std::move(callback);
     return;
@@ -251,7 +386,7 @@ void ConsumerCore::call_when_ready(std::function<void()> callback) {
 // ---- the handler
 
 void ConsumerCore::start_handler() {
-  if (handler_ == nullptr) return;
+  if (!has_handler()) return;
   thread_ = std::thread([self = shared_from_this()] { self->run_handler(); });
 }
 
@@ -259,14 +394,13 @@ void ConsumerCore::run_handler() {
   while (true) {
     // Take one delivery at a time, so that the rest stay in the buffer, from where closing the
     // consumer returns them to the queue.
-    const Result<Deliveries> taken = next_batch(1, std::chrono::hours(1));
+    const Result<Deliveries> taken = next_batch(1, std::chrono::milliseconds::max());
     if (taken) {
       const Delivery delivery = (*taken)[0];
-      handler_(delivery);
+      callbacks_.handler(delivery);
       if (options_.auto_ack) delivery.ack();
       continue;
     }
-    if (taken.error().code == ErrorCode::kTimeout) continue;
     std::unique_lock lock(mutex_);
     const bool must_report = cancelled_ && !stopped_;
     lock.unlock();
@@ -279,6 +413,7 @@ void ConsumerCore::stop_deliveries() {
   {
     const std::lock_guard lock(mutex_);
     stopped_ = true;
+    signal_descriptor();
   }
   arrived_.notify_all();
 }
@@ -294,26 +429,22 @@ void ConsumerCore::join_handler() {
 }
 
 void ConsumerCore::requeue_buffered() {
-  std::deque<BufferedFrame> back;
   std::unique_lock lock(mutex_);
-  back.swap(buffer_);
-  buffered_messages_ = 0;
-  buffered_bytes_ = 0;
-  if (back.empty() || options_.no_ack || session_ == 0) return;
-  for (const BufferedFrame& arrived : back) {
-    settled_.add(
-        {arrived.frame->tag(arrived.next), arrived.frame->last_tag(), v1::OUTCOME_RELEASE});
-  }
-  mark_dirty(lock, true);
+  drop_requeued();
+  if (options_.no_ack || buffer_.empty()) return clear_buffer();
+  release_buffered(0);
+  mark_dirty(lock, /*urgent=*/true);
 }
 
 std::optional<Error> ConsumerCore::cancelled() const {
+  if (is_inherited()) return inherited_error();
   const std::lock_guard lock(mutex_);
   if (!cancelled_) return std::nullopt;
   return ended_;
 }
 
 std::size_t ConsumerCore::buffered() const {
+  if (is_inherited()) return 0;
   const std::lock_guard lock(mutex_);
   return buffered_messages_;
 }

@@ -14,8 +14,10 @@
 
 #include "client/delivered_frame.h"
 #include "client/link/io_mailbox.h"
+#include "client/prefetch_window.h"
 #include "client/settle_collector.h"
 #include "common/base/clock.h"
+#include "common/process/fork_guard.h"
 #include "segue/consumer.h"
 
 namespace segue::client {
@@ -33,11 +35,18 @@ class ConsumerOwner {
 /// Delivery. The lock is never held while a handler runs.
 class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
  public:
-  /// If `handler` is empty, the application fetches deliveries itself with next_batch().
-  ConsumerCore(std::uint64_t number, std::string queue, ConsumerOptions options,
-               Consumer::Handler handler, std::shared_ptr<IoMailbox> mailbox, ConsumerOwner* owner);
+  struct Callbacks {
+    /// If empty, the application fetches deliveries itself with next_batch().
+    Consumer::Handler handler{};
+    /// See ExchangeSubscription::on_gap.
+    std::function<void()> on_gap{};
+  };
 
-  std::uint64_t number() const { return number_; }
+  ConsumerCore(std::string queue, ConsumerOptions options, Callbacks callbacks,
+               std::shared_ptr<IoMailbox> mailbox, ConsumerOwner* owner);
+
+  /// Returns true in a child of the process that created the consumer. No lock may then be taken.
+  bool is_inherited() const { return fork_.is_inherited(); }
   const std::string& queue() const { return queue_; }
   const ConsumerOptions& options() const { return options_; }
 
@@ -47,9 +56,13 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   Result<Deliveries> next_batch(std::size_t max, std::chrono::milliseconds timeout);
   void settle(std::uint64_t session, const SettledRange& range);
   std::future<Status> settle_confirmed(std::uint64_t session, const SettledRange& range);
+  bool has_ended(std::uint64_t session) const {
+    return is_inherited() || session != mailbox_->session();
+  }
+  Result<int> descriptor();
   /// Starts the thread that runs the handler, if there is one.
   void start_handler();
-  bool has_handler() const { return handler_ != nullptr; }
+  bool has_handler() const { return callbacks_.handler != nullptr; }
   /// Makes current and future next_batch() calls return CLOSED.
   void stop_deliveries();
   /// Joins the handler thread, or detaches it if called from that thread.
@@ -67,9 +80,13 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   // ---- I/O thread
 
-  /// Switches to `session` and discards the previous session's buffered deliveries. A `session` of
-  /// 0 means disconnected, and keeps the buffered deliveries.
-  void begin_session(std::uint64_t session);
+  /// Returns the number by which the router knows the consumer.
+  std::uint64_t number() const { return number_; }
+  /// Starts a subscription under `number`, whose delivery tags begin at 1. `session` is 0 while
+  /// there is none.
+  void restart(std::uint64_t session, std::uint64_t number);
+  /// Makes next_batch() call Callbacks::on_gap after the deliveries that are buffered now.
+  void report_gap();
   /// Returns the offset in a stream at which a new subscription must continue, if it is known.
   std::optional<std::uint64_t> next_offset() const;
   /// Sets next_offset() unless it is known.
@@ -79,6 +96,20 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void cancel(const Error& reason);
   /// Drops the buffered deliveries and fails waiting calls, because the connection has closed.
   void close(const Error& reason);
+
+  struct Window {
+    std::uint32_t size;
+    std::optional<TimePoint> deadline;  // when to call update_window() again at the latest
+  };
+  /// Adjusts the prefetch window. Returns nullopt if the prefetch limit is fixed.
+  std::optional<Window> update_window(TimePoint now);
+  /// Reports that the broker has applied the window `size`, and releases the buffered deliveries
+  /// that exceed it. Otherwise they could time out here while other consumers are idle.
+  void on_window_applied(std::uint32_t size, Duration round_trip);
+  /// Replaces the window with a fixed limit.
+  void fix_prefetch(std::uint32_t prefetch);
+  /// Returns the current limit on unsettled deliveries, or 0 for none.
+  std::uint32_t prefetch() const;
 
   struct Outgoing {
     std::vector<SettledRange> settled;
@@ -94,26 +125,41 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
  private:
   struct BufferedFrame {
-    DeliveredFramePtr frame;
-    std::uint32_t next = 0;  // index of the first message the application has not taken
+    DeliveredFramePtr frame;  // null marks a gap
+    std::uint32_t next = 0;   // index of the first message the application has not taken
+    std::uint32_t end = 0;    // index of the first message that was released, or the frame's count
   };
 
+  /// Waits until a delivery is buffered, the consumer ends or `timeout` has passed. Reports the
+  /// gaps that come before that delivery.
+  void wait_for_delivery(std::unique_lock<std::mutex>& lock, std::chrono::milliseconds timeout);
+  /// Records that the application has found the buffer empty. May release the lock briefly.
+  void note_waiting(std::unique_lock<std::mutex>& lock);
   Deliveries pop(std::size_t max);
   void note_taken();
+  void note_settled(const SettledRange& range);
+  /// Drops the buffered deliveries that the broker has requeued, because their session has ended.
+  void drop_requeued();
+  void clear_buffer();
+  /// Releases the newest buffered deliveries, until at most `kept` remain.
+  void release_buffered(std::size_t kept);
+  std::uint32_t prefetch_locked() const { return window_ ? window_->size() : prefetch_; }
+  /// Records that the I/O thread has work. Releases the lock.
   void mark_dirty(std::unique_lock<std::mutex>& lock, bool urgent);
   void run_handler();
   bool is_ready_locked() const { return !stopped_ && (ended_ || !buffer_.empty()); }
   /// Wakes the waiting threads and the poller. Requires that the lock is not held.
   void notify_ready();
+  void signal_descriptor();
 
-  const std::uint64_t number_;
+  const ForkGuard fork_;
   const std::string queue_;
   const ConsumerOptions options_;
-  const Consumer::Handler handler_;
+  const Callbacks callbacks_;
   const std::shared_ptr<IoMailbox> mailbox_;
   // Used only on the I/O thread. That thread stops before `owner_` is destroyed.
   ConsumerOwner* const owner_;
-  const std::uint64_t urgent_tags_;
+  std::uint64_t number_ = 0;  // used only on the I/O thread
 
   mutable std::mutex mutex_;
   std::condition_variable arrived_;
@@ -121,6 +167,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::size_t buffered_messages_ = 0;
   std::uint64_t buffered_bytes_ = 0;
   std::uint64_t session_ = 0;
+  std::optional<PrefetchWindow> window_;
+  std::uint32_t prefetch_;  // the fixed limit, which applies if there is no window
   std::optional<std::uint64_t>
       next_offset_;             // of the first message that the application has not taken
   std::uint64_t last_tag_ = 0;  // highest delivery tag received
@@ -139,6 +187,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   bool cancelled_ = false;
   bool has_poller_ = false;
   std::function<void()> on_ready_;
+  std::shared_ptr<Wakeup> descriptor_;  // null until the application asks for it
+  bool descriptor_is_readable_ = false;
 
   std::thread thread_;
 };

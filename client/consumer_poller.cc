@@ -1,10 +1,12 @@
 #include "segue/consumer_poller.h"
 
+#include <atomic>
 #include <condition_variable>
 #include <mutex>
 #include <utility>
 
 #include "client/consumer_core.h"
+#include "client/link/fork_safety.h"
 
 namespace segue::client {
 
@@ -15,17 +17,20 @@ struct ConsumerPoller::Watch {
 
 /// Shared with the I/O threads, which may add to it after the poller is gone.
 struct ConsumerPoller::ReadyList {
+  const ForkGuard fork;
+  std::atomic<std::uint64_t> last_key{0};  // the only key that a forked child can read safely
   std::mutex mutex;
   std::condition_variable added;
   std::vector<Watch> watches;
 };
 
-ConsumerPoller::ConsumerPoller() : ready_(std::make_shared<ReadyList>()) {}
+ConsumerPoller::ConsumerPoller() : ready_(share_within_process(new ReadyList())) {}
 
 ConsumerPoller::~ConsumerPoller() = default;
 
 Status ConsumerPoller::add(Consumer& consumer, std::uint64_t key) {
   ConsumerCore& core = *consumer.core_;
+  if (core.is_inherited() || ready_->fork.is_inherited()) return inherited_error();
   if (core.has_handler()) {
     return Error{ErrorCode::kNotAllowed, core.queue(), "cannot poll a consumer that has a handler"};
   }
@@ -33,6 +38,7 @@ Status ConsumerPoller::add(Consumer& consumer, std::uint64_t key) {
     return Error{ErrorCode::kNotAllowed, core.queue(),
                  "the consumer has already been added to a poller"};
   }
+  ready_->last_key = key;
   arm({consumer.core_, key});
   return {};
 }
@@ -50,7 +56,8 @@ void ConsumerPoller::arm(const Watch& watch) {
 }
 
 std::vector<std::uint64_t> ConsumerPoller::wait(std::chrono::milliseconds timeout) {
-  const TimePoint deadline = std::chrono::steady_clock::now() + timeout;
+  if (ready_->fork.is_inherited()) return {ready_->last_key};
+  const TimePoint deadline = std::chrono::steady_clock::now() + bounded_timeout(timeout);
   std::vector<std::uint64_t> keys;
   while (keys.empty()) {
     for (const Watch& watch : std::exchange(reported_, {})) arm(watch);

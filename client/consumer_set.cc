@@ -33,45 +33,14 @@ void add_range(v1::Settle* settle, const SettledRange& range) {
   tags->mutable_tags()->set_last(range.last);
   tags->set_outcome(range.outcome);
   tags->set_delay_ms(range.delay_ms);
+  tags->set_unseen(range.unseen);
 }
 
-}  // namespace
-
-ConsumerSet::ConsumerSet(RequestTable& requests, std::shared_ptr<IoMailbox> mailbox,
-                         Duration request_timeout)
-    : requests_(requests),
-      mailbox_(std::move(mailbox)),
-      request_timeout_(request_timeout),
-      polled_(std::make_shared<ConsumerCore>(0, "", ConsumerOptions{}, nullptr, mailbox_, this)) {}
-
-// ---- subscribing
-
-void ConsumerSet::subscribe(std::shared_ptr<ConsumerCore> consumer, TimePoint now, Done done) {
-  const std::uint64_t number = consumer->number();
-  Subscription subscription;
-  subscription.prefetch = consumer->options().prefetch;
-  subscription.prefetch_bytes = consumer->options().prefetch_bytes;
-  subscription.core = std::move(consumer);
-  subscription.first_reply = std::move(done);
-  subscription.deadline = now + request_timeout_;
-  Subscription& stored = subscriptions_[number] = std::move(subscription);
-  if (session_ != 0) {
-    stored.core->begin_session(session_);
-    send_consume(stored, now);
-  } else {
-    set_timer(number, stored.deadline);
-  }
-}
-
-void ConsumerSet::send_consume(Subscription& subscription, TimePoint now) {
-  const ConsumerCore& core = *subscription.core;
-  subscription.renew = false;
+v1::Request consume_request(const ConsumerCore& core) {
   v1::Request request;
   v1::Consume* consume = request.mutable_consume();
   consume->set_queue(core.queue());
   consume->set_consumer(core.number());
-  consume->set_prefetch_count(subscription.prefetch);
-  consume->set_prefetch_bytes(subscription.prefetch_bytes);
   consume->set_no_ack(core.options().no_ack);
   consume->set_priority(core.options().priority);
   consume->set_exclusive(core.options().exclusive);
@@ -81,51 +50,171 @@ void ConsumerSet::send_consume(Subscription& subscription, TimePoint now) {
     (*consume->mutable_arguments())[std::string(kStreamOffset)].set_int_value(
         static_cast<std::int64_t>(*offset));
   }
-  const TimePoint deadline =
-      subscription.first_reply ? subscription.deadline : now + request_timeout_;
-  // The final `true` (this_session_only) drops the request if the session ends. The next session
-  // sends its own Consume, so keeping this one would subscribe twice.
-  requests_.submit(
-      {std::move(request), false, deadline,
-       [this, number = core.number()](const Result<v1::Reply>& reply, const SharedBytes&) {
-         on_consume_reply(number, reply);
-       },
-       true});
+  return request;
 }
 
-void ConsumerSet::on_consume_reply(std::uint64_t number, const Result<v1::Reply>& reply) {
+v1::Request cancel_request(std::uint64_t consumer) {
+  v1::Request request;
+  request.mutable_cancel()->set_consumer(consumer);
+  return request;
+}
+
+v1::Request qos_request(std::uint64_t consumer, std::uint32_t messages, std::uint64_t bytes) {
+  v1::Request request;
+  request.mutable_qos()->set_consumer(consumer);
+  request.mutable_qos()->set_prefetch_count(messages);
+  request.mutable_qos()->set_prefetch_bytes(bytes);
+  return request;
+}
+
+}  // namespace
+
+ConsumerSet::ConsumerSet(RequestTable& requests, std::shared_ptr<IoMailbox> mailbox,
+                         Duration request_timeout)
+    : requests_(requests),
+      mailbox_(std::move(mailbox)),
+      request_timeout_(request_timeout),
+      polled_(make_polled(/*no_ack=*/false)) {}
+
+std::shared_ptr<ConsumerCore> ConsumerSet::make_polled(bool no_ack) {
+  return std::make_shared<ConsumerCore>("", ConsumerOptions{.prefetch = 0, .no_ack = no_ack},
+                                        ConsumerCore::Callbacks{}, mailbox_, this);
+}
+
+// ---- subscribing
+
+void ConsumerSet::subscribe(std::shared_ptr<ConsumerCore> consumer,
+                            std::optional<TemporaryQueue> temporary, TimePoint now, Done done) {
+  Subscription& subscription = subscriptions_[++last_number_];
+  consumer->restart(session_, last_number_);
+  subscription.prefetch_bytes = consumer->options().prefetch_bytes;
+  subscription.core = std::move(consumer);
+  subscription.temporary = std::move(temporary);
+  subscription.first_reply = std::move(done);
+  subscription.deadline = now + request_timeout_;
+  if (session_ != 0) {
+    advance(subscription, now);
+  } else {
+    set_timer(last_number_, subscription.deadline);
+  }
+}
+
+bool ConsumerSet::is_active(const ConsumerCore& consumer) const {
+  const auto at = subscriptions_.find(consumer.number());
+  return at != subscriptions_.end() && at->second.state == Subscription::State::kActive;
+}
+
+void ConsumerSet::submit(v1::Request request, TimePoint deadline,
+                         std::function<void(const Result<v1::Reply>&)> done) {
+  requests_.submit(
+      {.request = std::move(request),
+       .repeatable = false,
+       .deadline = deadline,
+       .done =
+           [call = std::move(done)](const Result<v1::Reply>& reply, const SharedBytes&) {
+             if (call) call(reply);
+           },
+       .this_session_only = true});
+}
+
+void ConsumerSet::advance(Subscription& subscription, TimePoint now) {
+  subscription.state = Subscription::State::kSubscribing;
+  const std::optional<TemporaryQueue>& temporary = subscription.temporary;
+  std::optional<v1::Request> request = temporary ? temporary->next_request() : std::nullopt;
+  if (!request) {
+    request = consume_request(*subscription.core);
+    v1::Consume& consume = *request->mutable_consume();
+    subscription.sent_prefetch = subscription.core->prefetch();
+    consume.set_prefetch_count(subscription.sent_prefetch);
+    consume.set_prefetch_bytes(subscription.prefetch_bytes);
+    if (temporary) {
+      consume.set_queue(temporary->name());
+      consume.set_cancel_on_restart(true);
+    }
+  }
+  submit(*std::move(request),
+         subscription.first_reply ? subscription.deadline : now + request_timeout_,
+         [this, number = subscription.core->number(), now](const Result<v1::Reply>& reply) {
+           on_subscribe_reply(number, now, reply);
+         });
+}
+
+void ConsumerSet::on_subscribe_reply(std::uint64_t number, TimePoint sent_at,
+                                     const Result<v1::Reply>& reply) {
   const auto at = subscriptions_.find(number);
   if (at == subscriptions_.end()) return;
+  if (!reply) return on_subscribe_error(at, reply.error());
   Subscription& subscription = at->second;
-  if (reply) {
-    if (reply->consume_ok().has_offset()) subscription.core->start_at(reply->consume_ok().offset());
-    if (subscription.first_reply) subscription.first_reply->set_value({});
-    subscription.first_reply.reset();
+  const bool is_cancelling = subscription.state == Subscription::State::kCancelling;
+  if (subscription.temporary && subscription.temporary->next_request()) {
+    subscription.temporary->on_reply(*reply);
+    if (!is_cancelling) advance(subscription, now_);
     return;
   }
-  const Error& error = reply.error();
-  if (error.code == ErrorCode::kDisconnected) {
-    // The client resubscribes after it reconnects. If a subscribe() call is still waiting, it must
-    // be able to time out before then.
-    if (subscription.first_reply) set_timer(number, subscription.deadline);
-  } else if (subscription.first_reply || !is_transient(error.code)) {
-    // A Consume request that timed out may still succeed at the broker, so cancel the consumer.
-    if (error.code == ErrorCode::kTimeout && session_ != 0) send_cancel(number, now_, nullptr);
-    fail_subscription(at, error);
+  if (is_cancelling) return;
+  subscription.state = Subscription::State::kActive;
+  ConsumerCore& core = *subscription.core;
+  if (reply->consume_ok().has_offset()) core.start_at(reply->consume_ok().offset());
+  core.on_window_applied(subscription.sent_prefetch, now_ - sent_at);
+  adjust_window(number, now_);
+  if (const Done first_reply = std::exchange(subscription.first_reply, nullptr)) {
+    first_reply->set_value({});
   } else {
-    subscription.renew = true;
-    set_timer(number, now_ + kResubscribeBackoff);
+    core.report_gap();
   }
+}
+
+void ConsumerSet::on_subscribe_error(Subscriptions::iterator at, const Error& error) {
+  const Subscription& subscription = at->second;
+  if (subscription.state == Subscription::State::kCancelling) return;
+  if (error.code == ErrorCode::kDisconnected) return;  // the next session subscribes again
+  // A Consume request that timed out may still succeed at the broker, so cancel the consumer.
+  if (error.code == ErrorCode::kTimeout) submit(cancel_request(at->first), now_ + request_timeout_);
+  if (should_retry(subscription, error)) return retry_later(at);
+  fail_subscription(at, error);
+}
+
+bool ConsumerSet::should_retry(const Subscription& subscription, const Error& error) const {
+  if (error.code == ErrorCode::kAccessRefused)
+    return subscription.core->options().exclusive && now_ < subscription.predecessor_expires;
+  if (subscription.first_reply) return false;
+  // An exchange that is not durable is missing after a restart, until its publisher declares it.
+  if (error.code == ErrorCode::kNotFound)
+    return subscription.temporary && subscription.temporary->is_binding();
+  return is_transient(error.code);
+}
+
+void ConsumerSet::retry_later(Subscriptions::iterator at) {
+  auto entry = subscriptions_.extract(at);
+  entry.key() = ++last_number_;
+  entry.mapped().core->restart(session_, last_number_);
+  entry.mapped().state = Subscription::State::kBackingOff;
+  subscriptions_.insert(std::move(entry));
+  set_timer(last_number_, now_ + kResubscribeBackoff);
+}
+
+ConsumerSet::Subscription ConsumerSet::remove(Subscriptions::iterator at) {
+  Subscription subscription = std::move(subscriptions_.extract(at).mapped());
+  if (subscription.temporary && !subscription.temporary->name().empty()) {
+    v1::Request request;
+    request.mutable_queue_delete()->set_name(subscription.temporary->name());
+    submit(std::move(request), now_ + request_timeout_);
+  }
+  return subscription;
 }
 
 void ConsumerSet::fail_subscription(Subscriptions::iterator at, const Error& error) {
-  const Subscription subscription = std::move(at->second);
-  subscriptions_.erase(at);
+  const Subscription subscription = remove(at);
   if (subscription.first_reply) {
     subscription.first_reply->set_value(error);
   } else {
     subscription.core->cancel(error);
   }
+}
+
+void ConsumerSet::set_timer(std::uint64_t number, TimePoint at) {
+  timers_.emplace(at, number);
+  note_deadline(at);
 }
 
 void ConsumerSet::run_timers(TimePoint now) {
@@ -134,79 +223,115 @@ void ConsumerSet::run_timers(TimePoint now) {
     timers_.erase(timers_.begin());
     if (at == subscriptions_.end()) continue;
     Subscription& subscription = at->second;
-    if (subscription.renew && session_ != 0) {
-      send_consume(subscription, now);
+    if (subscription.state == Subscription::State::kBackingOff) {
+      advance(subscription, now);
     } else if (subscription.first_reply && session_ == 0 && subscription.deadline <= now) {
       fail_subscription(
           at, Error{ErrorCode::kTimeout, subscription.core->queue(), "no router answered in time"});
+    } else {
+      adjust_window(at->first, now);
     }
   }
   if (!timers_.empty()) note_deadline(timers_.begin()->first);
 }
 
-void ConsumerSet::send_cancel(std::uint64_t number, TimePoint now, RequestTable::Done done) {
-  v1::Request request;
-  request.mutable_cancel()->set_consumer(number);
-  if (!done) done = [](const Result<v1::Reply>&, const SharedBytes&) {};
-  requests_.submit({std::move(request), false, now + request_timeout_, std::move(done)});
-}
-
-void ConsumerSet::cancel(const std::shared_ptr<ConsumerCore>& consumer, TimePoint now,
-                         const Done& done) {
-  const auto at = subscriptions_.find(consumer->number());
-  if (at == subscriptions_.end() || session_ == 0) {
-    if (at != subscriptions_.end()) subscriptions_.erase(at);
+void ConsumerSet::cancel(const ConsumerCore& consumer, TimePoint now, const Done& done) {
+  const auto forget = [this, number = consumer.number(), done](const Result<v1::Reply>&) {
+    if (const auto at = subscriptions_.find(number); at != subscriptions_.end()) remove(at);
     done->set_value({});
-    return;
-  }
-  at->second.cancelling = true;  // prevents resubscribing if the client reconnects meanwhile
-  send_cancel(consumer->number(), now,
-              [this, consumer, done](const Result<v1::Reply>&, const SharedBytes&) {
-                // The broker replies to Cancel after the consumer's last delivery, so the
-                // subscription is no longer needed.
-                subscriptions_.erase(consumer->number());
-                done->set_value({});
-              });
+  };
+  const auto at = subscriptions_.find(consumer.number());
+  if (at == subscriptions_.end() || session_ == 0) return forget(v1::Reply());
+  at->second.state = Subscription::State::kCancelling;
+  // The broker replies to Cancel after the consumer's last delivery.
+  submit(cancel_request(consumer.number()), now + request_timeout_, forget);
 }
 
-void ConsumerSet::set_prefetch(std::uint64_t consumer, std::uint32_t messages, std::uint64_t bytes,
-                               TimePoint deadline, const Done& done) {
-  const auto at = subscriptions_.find(consumer);
+// ---- prefetch limits
+
+void ConsumerSet::set_prefetch(ConsumerCore& consumer, std::uint32_t messages, std::uint64_t bytes,
+                               TimePoint now, const Done& done) {
+  const auto at = subscriptions_.find(consumer.number());
   if (at == subscriptions_.end()) {
     done->set_value(Error{ErrorCode::kClosed, {}, "the consumer is closed or cancelled"});
     return;
   }
-  at->second.prefetch = messages;
+  consumer.fix_prefetch(messages);
   at->second.prefetch_bytes = bytes;
-  v1::Request request;
-  v1::Qos* qos = request.mutable_qos();
-  qos->set_consumer(consumer);
-  qos->set_prefetch_count(messages);
-  qos->set_prefetch_bytes(bytes);
-  requests_.submit({std::move(request), false, deadline,
-                    [done](const Result<v1::Reply>& reply, const SharedBytes&) {
-                      if (reply) {
-                        done->set_value({});
-                      } else {
-                        done->set_value(reply.error());
-                      }
-                    }});
+  // Without a subscription, the next Consume request has the new limits.
+  if (session_ == 0 || at->second.state == Subscription::State::kBackingOff)
+    return done->set_value({});
+  submit(qos_request(at->first, messages, bytes), now + request_timeout_,
+         [done](const Result<v1::Reply>& reply) {
+           done->set_value(reply ? Status() : Status(reply.error()));
+         });
+}
+
+void ConsumerSet::adjust_window(std::uint64_t number, TimePoint now) {
+  const auto at = subscriptions_.find(number);
+  if (at == subscriptions_.end() || at->second.state != Subscription::State::kActive) return;
+  Subscription& subscription = at->second;
+  const std::optional<ConsumerCore::Window> window = subscription.core->update_window(now);
+  if (!window) return;
+  if (std::exchange(subscription.window_timer, window->deadline) != window->deadline &&
+      window->deadline) {
+    set_timer(number, *window->deadline);
+  }
+  if (window->size == subscription.sent_prefetch || subscription.is_resizing) return;
+  v1::Request request = qos_request(number, window->size, subscription.prefetch_bytes);
+  // With this flag, the reply follows all deliveries under the old limit. None of them can then
+  // overtake the messages that the consumer releases.
+  request.mutable_qos()->set_reports_backlog(window->size < subscription.sent_prefetch);
+  subscription.is_resizing = true;
+  submit(std::move(request), now + request_timeout_,
+         [this, number, size = window->size, now](const Result<v1::Reply>& reply) {
+           on_resize_reply(number, size, now, reply.is_ok());
+         });
+}
+
+void ConsumerSet::on_resize_reply(std::uint64_t number, std::uint32_t size, TimePoint sent_at,
+                                  bool succeeded) {
+  const auto at = subscriptions_.find(number);
+  if (at == subscriptions_.end()) return;
+  Subscription& subscription = at->second;
+  subscription.is_resizing = false;
+  if (!succeeded) {
+    subscription.sent_prefetch = 0;  // unknown, so the timer sends the window again
+    return set_timer(number, now_ + kResubscribeBackoff);
+  }
+  subscription.sent_prefetch = size;
+  subscription.core->on_window_applied(size, now_ - sent_at);
+  adjust_window(number, now_);
 }
 
 // ---- sessions
 
-void ConsumerSet::begin_session(std::uint64_t session, TimePoint now) {
+void ConsumerSet::begin_session(std::uint64_t session, Duration heartbeat, TimePoint now) {
   now_ = now;
+  heartbeat_ = heartbeat;
   session_ = session;
-  polled_->begin_session(session);
+  mailbox_->set_session(session);
+  polled_->restart(session, 0);
   for (auto& [number, subscription] : subscriptions_) {
-    subscription.core->begin_session(session);
-    if (!subscription.cancelling) send_consume(subscription, now);
+    subscription.core->restart(session, number);
+    advance(subscription, now);
   }
 }
 
 void ConsumerSet::end_session(const Error& reason) {
-  session_ = 0;
+  // A failed connection attempt changes nothing.
+  if (std::exchange(session_, 0) == 0) return;
+  mailbox_->set_session(0);
+  for (auto& [number, subscription] : subscriptions_) {
+    subscription.core->restart(0, number);
+    subscription.state = Subscription::State::kSubscribing;
+    // A subscribe() call that is still waiting must be able to time out before the reconnect.
+    if (subscription.first_reply) set_timer(number, subscription.deadline);
+    // A router ends a silent session within three heartbeat intervals. If the router has failed
+    // too, the nodes must notice that instead.
+    subscription.predecessor_expires = now_ + 3 * heartbeat_ + request_timeout_;
+    if (subscription.temporary) subscription.temporary->reset();
+  }
   const Error lost{
       ErrorCode::kDisconnected, reason.entity,
       "the connection was lost before the ack was confirmed; the messages may be redelivered: " +
@@ -251,10 +376,8 @@ Result<std::optional<Delivery>> ConsumerSet::polled(const v1::GetOk& reply,
   if (!reply.found()) return std::optional<Delivery>();
   std::shared_ptr<ConsumerCore> core = polled_;
   if (no_ack || reply.consumer() != core->number()) {
-    ConsumerOptions options;
-    options.no_ack = no_ack;
-    core = std::make_shared<ConsumerCore>(reply.consumer(), "", options, nullptr, mailbox_, this);
-    core->begin_session(session_);
+    core = make_polled(no_ack);
+    core->restart(session_, reply.consumer());
   }
   IncomingDeliver deliver;
   // A no_ack delivery has no tag, so use a placeholder.
@@ -275,12 +398,12 @@ Result<std::optional<Delivery>> ConsumerSet::polled(const v1::GetOk& reply,
 void ConsumerSet::on_cancelled(const v1::ConsumerCancelled& cancelled) {
   const auto at = subscriptions_.find(cancelled.consumer());
   if (at == subscriptions_.end()) return;
-  const std::shared_ptr<ConsumerCore> core = std::move(at->second.core);
-  const Done first_reply = std::move(at->second.first_reply);
-  subscriptions_.erase(at);
-  const Error reason = from_wire(cancelled.reason());
-  if (first_reply) first_reply->set_value(reason);
-  core->cancel(reason);
+  // A temporary queue keeps its bindings when its node restarts, and loses only its messages.
+  if (cancelled.reason().cause().reason() == v1::ErrorCause::QUEUE_RESTARTED &&
+      at->second.state != Subscription::State::kCancelling) {
+    return retry_later(at);
+  }
+  fail_subscription(at, from_wire(cancelled.reason()));
 }
 
 // ---- settling
@@ -346,6 +469,8 @@ void ConsumerSet::send_settlements(TimePoint now, LinkWriter* writer) {
     const std::optional<TimePoint> later =
         core->take_outgoing(writer == nullptr ? 0 : session_, now, all, out);
     if (later) note_deadline(*later);
+    // This must follow take_outgoing(), after which further activity marks the consumer again.
+    adjust_window(core->number(), now);
     if (writer == nullptr) return true;
     if (!out.settled.empty()) {
       Settled settled;

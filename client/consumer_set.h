@@ -12,6 +12,7 @@
 #include "client/consumer_core.h"
 #include "client/link/link_writer.h"
 #include "client/link/request_table.h"
+#include "client/temporary_queue.h"
 
 namespace segue::client {
 
@@ -27,20 +28,25 @@ class ConsumerSet final : public ConsumerOwner {
   Result<std::optional<Delivery>> polled(const v1::GetOk& reply, const SharedBytes& bodies,
                                          bool no_ack);
 
-  /// Subscribes `consumer` and completes `done` with the broker's reply. Drops the consumer on
-  /// error.
-  void subscribe(std::shared_ptr<ConsumerCore> consumer, TimePoint now, Done done);
+  /// Subscribes `consumer` to its queue, or to `temporary` if that is set, and completes `done`
+  /// with the broker's reply. Drops the consumer on error.
+  void subscribe(std::shared_ptr<ConsumerCore> consumer, std::optional<TemporaryQueue> temporary,
+                 TimePoint now, Done done);
+  /// Returns true if the broker has accepted `consumer` in the current session.
+  bool is_active(const ConsumerCore& consumer) const;
   /// Cancels the subscription. Completes `done` once no further delivery can arrive.
-  void cancel(const std::shared_ptr<ConsumerCore>& consumer, TimePoint now, const Done& done);
-  void set_prefetch(std::uint64_t consumer, std::uint32_t messages, std::uint64_t bytes,
-                    TimePoint deadline, const Done& done);
+  void cancel(const ConsumerCore& consumer, TimePoint now, const Done& done);
+  void set_prefetch(ConsumerCore& consumer, std::uint32_t messages, std::uint64_t bytes,
+                    TimePoint now, const Done& done);
   void settle_confirmed(std::uint64_t consumer, std::uint64_t session, SettledRange range,
                         Done done) override;
   /// Sends all pending acks, rejects and requeues. Completes `done` when they are durable or the
   /// session ends.
   void flush(Done done);
 
-  void begin_session(std::uint64_t session, TimePoint now);
+  /// Sets the time for the calls that do not take one.
+  void set_now(TimePoint now) { now_ = now; }
+  void begin_session(std::uint64_t session, Duration heartbeat, TimePoint now);
   void end_session(const Error& reason);
   /// Dispatches a Deliver frame to its consumer. Returns FRAME_ERROR if it is malformed.
   segue::Status on_deliver(IncomingDeliver deliver, SharedBytes bodies);
@@ -60,21 +66,45 @@ class ConsumerSet final : public ConsumerOwner {
  private:
   using Settled = std::function<void(const Status&)>;
   struct Subscription {
+    enum class State {
+      kSubscribing,  // a request is in flight, or waits for a session
+      kBackingOff,   // a request failed temporarily, and a timer will repeat it
+      kActive,
+      kCancelling,
+    };
     std::shared_ptr<ConsumerCore> core;
+    std::optional<TemporaryQueue> temporary;
+    State state = State::kSubscribing;
     Done first_reply;    // completes the subscribe() call; null once the broker has replied
     TimePoint deadline;  // when the subscribe() call times out
-    std::uint32_t prefetch = 0;
+    /// Until this time, the broker may still know the consumer of an earlier session.
+    TimePoint predecessor_expires{};
+    std::uint32_t sent_prefetch = 0;
     std::uint64_t prefetch_bytes = 0;
-    bool renew = false;  // true if Consume failed temporarily and a timer will resend it
-    bool cancelling = false;
+    bool is_resizing = false;  // a Qos request for the prefetch window is in flight
+    std::optional<TimePoint> window_timer;
   };
-  using Subscriptions = std::map<std::uint64_t, Subscription>;
+  using Subscriptions = std::map<std::uint64_t, Subscription>;  // by the consumer's number
 
-  void send_consume(Subscription& subscription, TimePoint now);
-  void on_consume_reply(std::uint64_t number, const Result<v1::Reply>& reply);
+  /// Sends the subscription's next request: Consume, or one that sets up its temporary queue.
+  void advance(Subscription& subscription, TimePoint now);
+  void on_subscribe_reply(std::uint64_t number, TimePoint sent_at, const Result<v1::Reply>& reply);
+  void on_subscribe_error(Subscriptions::iterator at, const Error& error);
+  bool should_retry(const Subscription& subscription, const Error& error) const;
+  /// Subscribes again after a backoff, under a new number, because a router accepts each only once.
+  void retry_later(Subscriptions::iterator at);
+  /// Forgets a subscription and deletes its temporary queue.
+  Subscription remove(Subscriptions::iterator at);
   void fail_subscription(Subscriptions::iterator at, const Error& error);
-  void send_cancel(std::uint64_t number, TimePoint now, RequestTable::Done done);
-  void set_timer(std::uint64_t number, TimePoint at) { timers_.emplace(at, number); }
+  /// Sends the size of a consumer's prefetch window to the broker, if it has changed.
+  void adjust_window(std::uint64_t number, TimePoint now);
+  void on_resize_reply(std::uint64_t number, std::uint32_t size, TimePoint sent_at, bool succeeded);
+  /// Returns a consumer for the deliveries that Get fetches.
+  std::shared_ptr<ConsumerCore> make_polled(bool no_ack);
+  /// Sends a request that applies only to the current session. `done` may be empty.
+  void submit(v1::Request request, TimePoint deadline,
+              std::function<void(const Result<v1::Reply>&)> done = nullptr);
+  void set_timer(std::uint64_t number, TimePoint at);
   void run_timers(TimePoint now);
   void note_deadline(TimePoint at);
   void send_settlements(TimePoint now, LinkWriter* writer);
@@ -86,7 +116,9 @@ class ConsumerSet final : public ConsumerOwner {
   const Duration request_timeout_;
   const std::shared_ptr<ConsumerCore> polled_;
   std::uint64_t session_ = 0;
+  Duration heartbeat_{};
   TimePoint now_{};
+  std::uint64_t last_number_ = 0;
   Subscriptions subscriptions_;
   std::multimap<TimePoint, std::uint64_t> timers_;
   std::vector<std::shared_ptr<ConsumerCore>> dirty_;

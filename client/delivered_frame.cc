@@ -96,6 +96,10 @@ std::optional<std::uint64_t> Delivery::offset() const {
   return frame_->offset(index_);
 }
 
+bool Delivery::session_ended() const {
+  return frame_->consumer().has_ended(frame_->session());
+}
+
 void Delivery::ack() const {
   frame_->consumer().settle(frame_->session(), {tag(), tag(), v1::OUTCOME_ACK});
 }

@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 #include "client/wire/header_writer.h"
+#include "common/base/clock.h"
 #include "common/text/number_format.h"
 
 namespace segue::client {
@@ -52,7 +54,8 @@ Result<std::uint64_t> PublishWindow::publish(std::string_view header, std::strin
   return append(lock, header, body, {});
 }
 
-Result<std::uint64_t> PublishWindow::publish(Message message, OnSettled on_settled, bool may_wait) {
+Result<std::uint64_t> PublishWindow::publish(Message&& message, OnSettled on_settled,
+                                             bool may_wait) {
   const Result<std::string> wire = serialize_header(message.header);
   if (!wire) return wire.error();
   Lock lock(mutex_);
@@ -117,6 +120,7 @@ std::uint64_t PublishWindow::number_message(std::size_t body_bytes, OnSettled on
   ++in_flight_messages_;
   in_flight_bytes_ += body_bytes;
   if (on_settled) callbacks_.emplace(next_seq_, std::move(on_settled));
+  rejections_.on_publish(next_seq_);
   return next_seq_++;
 }
 
@@ -214,12 +218,15 @@ void PublishWindow::settle(const Settlement& settlement) {
     const std::lock_guard lock(mutex_);
     const std::uint64_t confirmed = count_of(settlement.confirmed);
     std::uint64_t rejected = 0;
-    for (const Rejection& rejection : settlement.rejected) rejected += rejection.seqs.count();
+    for (const Rejection& rejection : settlement.rejected) {
+      rejected += rejection.seqs.count();
+      rejections_.on_rejected(rejection, /*is_seen=*/all_have_callbacks(rejection.seqs));
+    }
+    for (const SeqRange& seqs : settlement.confirmed) rejections_.on_confirmed(seqs);
     in_flight_messages_ -= confirmed + rejected;
     in_flight_bytes_ -= settlement.bytes;
     confirmed_total_ += confirmed;
     rejected_total_ += rejected;
-    if (rejected > 0 && !first_rejection_) first_rejection_ = settlement.rejected.front().error;
     if (!callbacks_.empty()) callbacks = take_callbacks(settlement);
     on_confirm = on_confirm_;
     if (publishers_waiting_ > 0 && is_quarter_free()) room_.notify_all();
@@ -234,6 +241,12 @@ void PublishWindow::settle(const Settlement& settlement) {
     settled_below_ = settlement.settled_below;
   }
   settled_.notify_all();
+}
+
+bool PublishWindow::all_have_callbacks(const SeqRange& seqs) const {
+  const auto callbacks =
+      std::distance(callbacks_.lower_bound(seqs.first), callbacks_.upper_bound(seqs.last));
+  return std::cmp_equal(callbacks, seqs.count());
 }
 
 std::vector<PublishWindow::Callback> PublishWindow::take_callbacks(const Settlement& settlement) {
@@ -266,29 +279,40 @@ void PublishWindow::message_returned(const ReturnedMessage& message) {
   if (on_return && *on_return) (*on_return)(message);
 }
 
-Status PublishWindow::wait_for_confirms(std::chrono::milliseconds timeout) {
-  Lock lock(mutex_);
+bool PublishWindow::wait_until_settled(Lock& lock, std::chrono::milliseconds timeout) {
   const std::uint64_t target = next_seq_;
   if (settled_below_ < target && !closed_) {
     flush_requested_ = true;
     lock.unlock();
     wake_();
     lock.lock();
-    settled_.wait_for(lock, timeout, [&] { return closed_ || settled_below_ >= target; });
+    settled_.wait_for(lock, bounded_timeout(timeout),
+                      [&] { return closed_ || settled_below_ >= target; });
   }
-  if (settled_below_ < target) {
-    const std::string open = counted(in_flight_messages_, "unconfirmed message");
-    if (closed_) return Error{ErrorCode::kClosed, {}, "the connection was closed; " + open};
-    return Error{ErrorCode::kTimeout,
-                 {},
-                 fmt::format("{} after {} ms; call wait_for_confirms() again to keep waiting", open,
-                             timeout.count())};
-  }
-  if (first_rejection_) {
-    Error rejection = *std::move(first_rejection_);
-    first_rejection_.reset();
-    return rejection;
-  }
+  return settled_below_ >= target;
+}
+
+Status PublishWindow::wait_for_confirms(std::chrono::milliseconds timeout) {
+  Lock lock(mutex_);
+  rejections_.begin_wait();
+  const bool is_complete = wait_until_settled(lock, timeout);
+  if (std::optional<Error> rejection = rejections_.end_wait(is_complete))
+    return *std::move(rejection);
+  if (is_complete) return {};
+  const std::string open = counted(in_flight_messages_, "unconfirmed message");
+  if (closed_) return Error{ErrorCode::kClosed, {}, "the connection was closed; " + open};
+  return Error{ErrorCode::kTimeout,
+               {},
+               fmt::format("{} after {} ms; call wait_for_confirms() again to keep waiting", open,
+                           timeout.count())};
+}
+
+Status PublishWindow::wait_before_close(std::chrono::milliseconds timeout) {
+  Lock lock(mutex_);
+  wait_until_settled(lock, timeout);
+  const bool has_handler = on_confirm_ && *on_confirm_;
+  if (std::optional<Error> rejection = rejections_.unseen(); rejection && !has_handler)
+    return *std::move(rejection);
   return {};
 }
 

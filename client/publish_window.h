@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "client/rejection_tracker.h"
 #include "client/wire/publish_batch.h"
 #include "segue/options.h"
 #include "segue/publisher.h"
@@ -46,10 +47,13 @@ class PublishWindow {
   /// Appends a message to the batch being filled and returns its sequence number. If `may_wait` is
   /// false, returns NOT_ALLOWED instead of blocking. `header` is a serialized MessageHeader.
   Result<std::uint64_t> publish(std::string_view header, std::string_view body, bool may_wait);
-  /// Moves a large body instead of copying it. `on_settled` may be empty.
-  Result<std::uint64_t> publish(Message message, OnSettled on_settled, bool may_wait);
+  /// Moves a large body instead of copying it, but leaves `message` intact after an error.
+  /// `on_settled` may be empty.
+  Result<std::uint64_t> publish(Message&& message, OnSettled on_settled, bool may_wait);
 
   Status wait_for_confirms(std::chrono::milliseconds timeout);
+  /// Waits like wait_for_confirms(), but returns only a rejection that nobody has seen.
+  Status wait_before_close(std::chrono::milliseconds timeout);
   void set_on_confirm(std::function<void(const ConfirmEvent&)> handler);
   void set_on_return(std::function<void(const ReturnedMessage&)> handler);
 
@@ -87,6 +91,8 @@ class PublishWindow {
   bool has_room(std::size_t body_bytes) const;
   bool is_quarter_free() const;
   Status wait_for_room(Lock& lock, std::size_t body_bytes, bool may_wait);
+  /// Waits for the outcome of all messages so far. Returns false after `timeout` or close().
+  bool wait_until_settled(Lock& lock, std::chrono::milliseconds timeout);
   /// Appends one message, releases `lock`, and wakes the I/O thread if necessary.
   std::uint64_t append(Lock& lock, std::string_view header, std::string_view body,
                        OnSettled on_settled);
@@ -100,6 +106,7 @@ class PublishWindow {
     OnSettled call;
     Result<Confirmation> result;
   };
+  bool all_have_callbacks(const SeqRange& seqs) const;
   std::vector<Callback> take_callbacks(const Settlement& settlement);
 
   const ConnectionOptions& options_;
@@ -124,7 +131,7 @@ class PublishWindow {
   bool flush_requested_ = false;
   bool refusing_ = false;
   bool closed_ = false;
-  std::optional<Error> first_rejection_;
+  RejectionTracker rejections_;
   std::map<std::uint64_t, OnSettled> callbacks_;
   std::shared_ptr<const std::function<void(const ConfirmEvent&)>> on_confirm_;
   std::shared_ptr<const std::function<void(const ReturnedMessage&)>> on_return_;

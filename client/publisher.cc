@@ -8,22 +8,25 @@
 namespace segue::client {
 
 Result<std::uint64_t> Publisher::publish(const PreparedHeader& header, std::string_view body) {
+  if (core_.is_inherited()) return inherited_error();
   if (!header.status()) return header.status().error();
   return core_.window().publish(*header.wire(), body, !IoThread::is_current());
 }
 
 Result<std::uint64_t> Publisher::publish(const MessageHeader& header, std::string_view body) {
+  if (core_.is_inherited()) return inherited_error();
   const Result<std::string> wire = serialize_header(header);
   if (!wire) return wire.error();
   return core_.window().publish(*wire, body, !IoThread::is_current());
 }
 
 Result<std::uint64_t> Publisher::publish(Message message) {
-  return core_.window().publish(std::move(message), nullptr, !IoThread::is_current());
+  return publish(std::move(message), nullptr);
 }
 
 Result<std::uint64_t> Publisher::publish(
     Message message, std::function<void(const Result<Confirmation>&)> on_settled) {
+  if (core_.is_inherited()) return inherited_error();
   return core_.window().publish(std::move(message), std::move(on_settled), !IoThread::is_current());
 }
 
@@ -38,6 +41,7 @@ std::future<Result<Confirmation>> Publisher::publish_confirmed(Message message) 
 }
 
 Status Publisher::wait_for_confirms(std::chrono::milliseconds timeout) {
+  if (core_.is_inherited()) return inherited_error();
   if (IoThread::is_current()) {
     return Error{ErrorCode::kNotAllowed, {}, "cannot wait for confirms on the I/O thread"};
   }
@@ -45,27 +49,27 @@ Status Publisher::wait_for_confirms(std::chrono::milliseconds timeout) {
 }
 
 void Publisher::on_confirm(std::function<void(const ConfirmEvent&)> handler) {
-  core_.window().set_on_confirm(std::move(handler));
+  if (!core_.is_inherited()) core_.window().set_on_confirm(std::move(handler));
 }
 
 void Publisher::on_return(std::function<void(const ReturnedMessage&)> handler) {
-  core_.window().set_on_return(std::move(handler));
+  if (!core_.is_inherited()) core_.window().set_on_return(std::move(handler));
 }
 
 std::uint64_t Publisher::unconfirmed() const {
-  return core_.window().unconfirmed();
+  return core_.is_inherited() ? 0 : core_.window().unconfirmed();
 }
 
 std::uint64_t Publisher::confirmed_total() const {
-  return core_.window().confirmed_total();
+  return core_.is_inherited() ? 0 : core_.window().confirmed_total();
 }
 
 std::uint64_t Publisher::rejected_total() const {
-  return core_.window().rejected_total();
+  return core_.is_inherited() ? 0 : core_.window().rejected_total();
 }
 
 std::uint64_t Publisher::next_seq() const {
-  return core_.window().next_seq();
+  return core_.is_inherited() ? 0 : core_.window().next_seq();
 }
 
 const std::string& Publisher::producer_id() const {

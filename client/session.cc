@@ -1,6 +1,7 @@
 #include "client/session.h"
 
 #include <algorithm>
+#include <exception>
 
 #include "client/wire/convert.h"
 #include "client/wire/frame_reader.h"
@@ -28,7 +29,12 @@ void Session::begin(RouterTransport& transport, std::uint64_t epoch, TimePoint n
   hello->set_accepts_login_heartbeats(true);
   hello->set_accepts_no_catalog(options_.accepts_no_catalog);
   hello->set_user(options_.user);
-  hello->set_password(options_.token ? options_.token() : options_.password);
+  try {
+    hello->set_password(options_.token ? options_.token() : options_.password);
+  } catch (const std::exception& error) {
+    return fail(ErrorCode::kDisconnected,
+                std::string("the token function failed: ") + error.what());
+  }
   hello->set_catalog_index(parts_.requests.catalog_index());
   hello->set_heartbeat_ms(static_cast<std::uint32_t>(options_.heartbeat.count()));
   writer_->send(frame);
@@ -129,7 +135,7 @@ void Session::on_hello_ok(const v1::HelloOk& hello, TimePoint now) {
   ++sessions_;
   parts_.requests.begin_session(hello);
   parts_.publishes.begin_session(hello);
-  parts_.consumers.begin_session(sessions_, now);
+  parts_.consumers.begin_session(sessions_, writer_->link().heartbeat(), now);
   parts_.events.on_ready(hello);
 }
 

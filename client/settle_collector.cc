@@ -5,17 +5,23 @@
 
 namespace segue::client {
 
+namespace {
+
+/// Returns true if `next` directly follows `range`, and settles its tags in the same way.
+bool continues(const SettledRange& range, const SettledRange& next) {
+  return range.last + 1 == next.first && range.outcome == next.outcome &&
+         range.delay_ms == next.delay_ms && range.unseen == next.unseen;
+}
+
+}  // namespace
+
 void SettleCollector::add(const SettledRange& range) {
   tags_ += range.last - range.first + 1;
-  if (!ranges_.empty()) {
-    SettledRange& last = ranges_.back();
-    if (last.outcome == range.outcome && last.delay_ms == range.delay_ms &&
-        last.last + 1 == range.first) {
-      last.last = range.last;
-      return;
-    }
+  if (!ranges_.empty() && continues(ranges_.back(), range)) {
+    ranges_.back().last = range.last;
+  } else {
+    ranges_.push_back(range);
   }
-  ranges_.push_back(range);
 }
 
 std::vector<SettledRange> SettleCollector::take() {
@@ -32,8 +38,7 @@ std::vector<SettledRange> SettleCollector::take() {
   std::size_t kept = 0;
   for (std::size_t i = 1; i < sorted.size(); ++i) {
     SettledRange& last = sorted[kept];
-    if (sorted[i].outcome == last.outcome && sorted[i].delay_ms == last.delay_ms &&
-        sorted[i].first == last.last + 1) {
+    if (continues(last, sorted[i])) {
       last.last = sorted[i].last;
     } else {
       sorted[++kept] = sorted[i];

@@ -13,6 +13,7 @@ struct SettledRange {
   std::uint64_t last = 0;
   v1::Outcome outcome = v1::OUTCOME_ACK;
   std::uint64_t delay_ms = 0;  // redelivery delay for a requeue
+  bool unseen = false;         // marks the release of messages that the application never had
   bool operator==(const SettledRange&) const = default;
 };
 

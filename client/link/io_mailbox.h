@@ -1,6 +1,7 @@
 #pragma once
 
 #include <atomic>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -29,9 +30,12 @@ class IoMailbox {
   /// Guarantees that the I/O thread starts a new loop iteration, which sees every write made before
   /// this call. Makes a system call only if the thread is asleep.
   void wake();
+  /// Returns the number of the connection's current session, or 0 while it has none.
+  std::uint64_t session() const { return session_; }
 
   // ---- I/O thread
 
+  void set_session(std::uint64_t session) { session_ = session; }
   Wakeup& wakeup() { return wakeup_; }
   /// Returns the posted commands and clears any pending wake-up. Call it before reading other
   /// shared state, or a change that wake() announced could be missed.
@@ -51,6 +55,7 @@ class IoMailbox {
 
   Wakeup wakeup_;
   std::atomic<State> state_{State::kWorking};
+  std::atomic<std::uint64_t> session_{0};
   std::mutex mutex_;
   bool closed_ = false;
   std::vector<Command> commands_;

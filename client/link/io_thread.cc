@@ -1,6 +1,6 @@
 #include "client/link/io_thread.h"
 
-#include <unistd.h>
+#include <pthread.h>
 
 #include <algorithm>
 #include <mutex>
@@ -19,12 +19,16 @@ thread_local IoThread* current_thread = nullptr;
 std::shared_ptr<IoThread> IoThread::acquire() {
   static std::mutex mutex;
   static std::vector<std::weak_ptr<IoThread>> threads;
+  // A child must not inherit the mutex while another thread holds it.
+  static const int error =
+      ::pthread_atfork([] { mutex.lock(); }, [] { mutex.unlock(); }, [] { mutex.unlock(); });
+  SEGUE_CHECK(error == 0);
   const std::lock_guard lock(mutex);
   std::shared_ptr<IoThread> best;
   std::erase_if(threads, [&](const std::weak_ptr<IoThread>& known) {
     std::shared_ptr<IoThread> thread = known.lock();
     // The child of a fork has none of its parent's threads.
-    if (thread == nullptr || thread->process_ != ::getpid()) return true;
+    if (thread == nullptr || thread->fork_.is_inherited()) return true;
     if (best == nullptr || thread.use_count() < best.use_count()) best = std::move(thread);
     return false;
   });
@@ -38,7 +42,7 @@ bool IoThread::is_current() {
   return current_thread != nullptr;
 }
 
-IoThread::IoThread() : process_(::getpid()), thread_([this] { run(); }) {}
+IoThread::IoThread() : thread_([this] { run(); }) {}
 
 IoThread::~IoThread() {
   mailbox_.post([this] { stopping_ = true; });

@@ -1,7 +1,5 @@
 #pragma once
 
-#include <sys/types.h>
-
 #include <functional>
 #include <future>
 #include <map>
@@ -11,6 +9,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/process/fork_guard.h"
 #include "common/zmq/mailbox.h"
 #include "common/zmq/zmq_socket.h"
 
@@ -51,7 +50,7 @@ class IoThread {
   void run_task(int fd);
   void post_last_run(int fd, std::shared_ptr<std::promise<void>> ended);
 
-  const pid_t process_;
+  const ForkGuard fork_;
   SystemClock clock_;
   ZmqContext context_;
   Mailbox mailbox_;

@@ -1,5 +1,7 @@
 #include "client/link/router_link.h"
 
+#include <algorithm>
+#include <random>
 #include <utility>
 
 namespace segue::client {
@@ -23,12 +25,25 @@ ZmqSocket::Options socket_options(std::size_t max_frame_bytes, const CurveKeys& 
 
 }  // namespace
 
+NameLookup::Resolver shuffling_resolver(NameLookup::Resolver resolver, std::uint64_t seed) {
+  return [resolve = std::move(resolver), seed](const std::string& host) {
+    segue::Result<std::vector<std::string>> addresses = resolve(host);
+    if (addresses.is_ok()) {
+      std::ranges::sort(*addresses);  // DNS may rotate its answers
+      std::ranges::shuffle(*addresses, std::mt19937_64(seed));
+    }
+    return addresses;
+  };
+}
+
 RouterLink::RouterLink(ZmqContext& context, Wakeup& wakeup, std::size_t max_frame_bytes,
-                       ClientKeys keys)
+                       ClientKeys keys, NameLookup::Resolver resolver)
     : max_frame_bytes_(max_frame_bytes),
       keys_(std::move(keys)),
+      resolver_(std::move(resolver)),
       context_(context),
-      connection_(std::in_place, context_, poller_, socket_options(max_frame_bytes_, keys_.curve)) {
+      connection_(std::in_place, context_, poller_, socket_options(max_frame_bytes_, keys_.curve),
+                  resolver_) {
   poller_.add_fd(wakeup.fd());
 }
 
@@ -40,7 +55,8 @@ segue::Status RouterLink::connect(const std::string& endpoint) {
   disconnect();
   // A key file can be unreadable while it is being replaced. The previous keys then stay in use.
   if (const auto changed = keys_.reload(); changed.is_ok() && *changed) {
-    connection_.emplace(context_, poller_, socket_options(max_frame_bytes_, keys_.curve));
+    connection_.emplace(context_, poller_, socket_options(max_frame_bytes_, keys_.curve),
+                        resolver_);
   }
   return connection_->open(endpoint);
 }

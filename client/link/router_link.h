@@ -10,13 +10,18 @@
 
 namespace segue::client {
 
+/// Returns a resolver that puts the addresses from `resolver` into an order that `seed` selects.
+/// The order is the same for each lookup, so that a client that goes round the addresses reaches
+/// all.
+NameLookup::Resolver shuffling_resolver(NameLookup::Resolver resolver, std::uint64_t seed);
+
 /// The ZeroMQ implementation of RouterTransport.
 class RouterLink final : public RouterTransport {
  public:
   /// The references must outlive the link. Receiving a frame over `max_frame_bytes` drops the
   /// connection.
-  RouterLink(ZmqContext& context, Wakeup& wakeup, std::size_t max_frame_bytes,
-             ClientKeys keys = {});
+  RouterLink(ZmqContext& context, Wakeup& wakeup, std::size_t max_frame_bytes, ClientKeys keys = {},
+             NameLookup::Resolver resolver = NameLookup::system_resolver);
   ~RouterLink() override;
 
   segue::Status connect(const std::string& endpoint) override;
@@ -31,6 +36,7 @@ class RouterLink final : public RouterTransport {
  private:
   const std::size_t max_frame_bytes_;
   ClientKeys keys_;
+  const NameLookup::Resolver resolver_;
   ZmqContext& context_;
   Poller poller_;
   std::optional<OutgoingConnection> connection_;  // always set; replaced when the keys change

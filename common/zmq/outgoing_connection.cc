@@ -70,10 +70,10 @@ Status OutgoingConnection::create_socket() {
 }
 
 void OutgoingConnection::use(const std::vector<std::string>& addresses) {
+  const auto first = static_cast<std::ptrdiff_t>(attempts_[name_]++ % addresses.size());
   name_.clear();
   poller_.remove_fd(looked_up_->fd());
   untried_ = addresses;
-  const auto first = static_cast<std::ptrdiff_t>(attempts_++ % addresses.size());
   std::rotate(untried_.begin(), untried_.begin() + first, untried_.end());
   try_next_address();
 }

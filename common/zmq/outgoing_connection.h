@@ -95,7 +95,8 @@ class OutgoingConnection {
   std::map<std::string, std::vector<std::shared_ptr<const NameLookup>>> lookups_;
   // The last resolved addresses of each host name. They are a fallback when DNS does not answer.
   std::map<std::string, std::vector<std::string>> known_;
-  std::size_t attempts_ = 0;
+  // The number of attempts with each host name, which selects the address to try first.
+  std::map<std::string, std::size_t> attempts_;
   // The number of failed handshakes with each endpoint, which selects the server key to expect.
   std::map<std::string, std::size_t> failed_handshakes_;
 };

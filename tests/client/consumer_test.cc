@@ -1,5 +1,7 @@
 #include "segue/consumer.h"
 
+#include <poll.h>
+
 #include <atomic>
 #include <thread>
 
@@ -16,7 +18,8 @@ class Consuming : public ClientTest {
     options.prefetch = prefetch;
     return options;
   }
-  Consumer subscribe(Connection& connection, const ConsumerOptions& options = {}) {
+  /// The fake router ignores prefetch limits, so most tests use a large one.
+  Consumer subscribe(Connection& connection, const ConsumerOptions& options = with_prefetch(500)) {
     Result<Consumer> consumer = connection.subscribe("q", options);
     if (!consumer) ADD_FAILURE() << consumer.error().to_string();
     return *std::move(consumer);
@@ -263,8 +266,147 @@ TEST_F(Consuming, RetriesResubscribingWhileTheShardIsUnavailable) {
   Consumer consumer = subscribe(connection);
   reconnect(connection, one_);
   ASSERT_TRUE(one_.wait_until([&] { return consumes == 3; }));
-  one_.deliver(1, 1, {"x"});
+  // A router accepts each consumer number only once in a session.
+  EXPECT_EQ(one_.requests().back().consume().consumer(), 2u);
+  one_.deliver(2, 1, {"x"});
   EXPECT_TRUE(consumer.next(kLong));
+}
+
+TEST_F(Consuming, AnExclusiveConsumerRetriesOnlyWhileItsOldSessionCanExist) {
+  std::atomic<int> consumes{0};
+  one_.edit([&](auto& behaviour) {
+    behaviour.on_request = [&](const v1::Request& request, v1::Reply& reply, std::string&) {
+      if (request.has_consume() && ++consumes > 1) reply.mutable_error()->set_code(403);
+    };
+  });
+  ConsumerSet::Done subscribed = std::make_shared<std::promise<Status>>();
+  RequestTable requests;
+  const auto mailbox = std::make_shared<IoMailbox>();
+  ConsumerSet consumers(requests, mailbox, std::chrono::seconds(30));
+  const auto core = std::make_shared<ConsumerCore>("q", ConsumerOptions{.exclusive = true},
+                                                   ConsumerCore::Callbacks{}, mailbox, &consumers);
+  Wakeup wakeup;
+  FakeTransport transport({{"one", &one_}}, wakeup);
+  ASSERT_TRUE(transport.connect("one").is_ok());
+  TimePoint now{};
+  LinkWriter writer(transport, 1, std::chrono::seconds(5), now);
+  v1::ClientFrame hello;
+  hello.mutable_hello();
+  writer.send(hello);
+  const auto run_for_a_second = [&] {
+    now += std::chrono::seconds(1);
+    consumers.poll(now, &writer);
+    requests.send_waiting(writer);
+    for (WireMessage message; transport.receive(message);) {
+      v1::RouterFrame frame;
+      ASSERT_TRUE(frame.ParseFromString(std::string(message.header.view())));
+      if (frame.has_reply()) requests.on_reply(frame.reply(), {});
+    }
+  };
+  consumers.begin_session(1, std::chrono::seconds(5), now);
+  consumers.subscribe(core, std::nullopt, now, subscribed);
+  run_for_a_second();
+  consumers.end_session({});
+  consumers.begin_session(2, std::chrono::seconds(5), now);
+  for (int second = 1; second < 3 * 5 + 30; ++second) run_for_a_second();
+  EXPECT_FALSE(core->cancelled());
+  run_for_a_second();
+  ASSERT_TRUE(core->cancelled());
+  EXPECT_EQ(core->cancelled()->code, ErrorCode::kAccessRefused);
+}
+
+TEST_F(Consuming, DropsBufferedDeliveriesWithTheirSessionExceptWithNoAck) {
+  Connection connection = open();
+  Consumer acking = subscribe(connection);
+  Consumer no_ack = subscribe(connection, {.no_ack = true});
+  one_.deliver(1, 1, {"taken", "requeued"});
+  one_.deliver(2, 1, {"only copy"});
+  const Result<Delivery> taken = acking.next(kLong);
+  ASSERT_TRUE(one_.wait_until([&] { return no_ack.buffered() == 1; }));
+  EXPECT_FALSE(taken->session_ended());
+  two_.edit([](auto& behaviour) { behaviour.up = false; });
+  one_.edit([](auto& behaviour) { behaviour.answer_hello = false; });
+  one_.close(320, "down");
+  ASSERT_TRUE(one_.wait_until([&] { return taken->session_ended(); }));
+  EXPECT_EQ(acking.next({}).error().code, ErrorCode::kTimeout);
+  one_.edit([](auto& behaviour) { behaviour.answer_hello = true; });
+  ASSERT_TRUE(one_.wait_until([&] { return connection.reconnects() == 1; }));
+  EXPECT_EQ(no_ack.next({})->body(), "only copy");
+}
+
+TEST_F(Consuming, ReleasesItsBufferWhenJobsTurnSlow) {
+  Connection connection = open();
+  Consumer consumer = subscribe(connection, {});
+  EXPECT_EQ(one_.requests().back().consume().prefetch_count(), 1u);
+  const auto prefetch = [&] { return one_.requests().back().qos().prefetch_count(); };
+  // The application waits while it holds its whole window, and then acknowledges a batch.
+  std::vector<Delivery> held;
+  for (std::uint32_t tag = 1; tag <= 4; ++tag) {
+    one_.deliver(1, tag, {"fast"});
+    held.push_back(*consumer.next(kLong));
+    EXPECT_FALSE(consumer.next({}));
+    ASSERT_TRUE(one_.wait_until([&] { return prefetch() == tag + 1; }));
+  }
+  one_.deliver(1, 5, {"slow", "waits", "waits"});
+  const Result<Delivery> slow = consumer.next(kLong);
+  for (const Delivery& delivery : held) delivery.ack();
+  ASSERT_TRUE(one_.wait_until([&] { return prefetch() == 1 && consumer.buffered() == 0; }));
+  EXPECT_TRUE(one_.requests().back().qos().reports_backlog());
+  ASSERT_TRUE(one_.wait_until([&] { return settled().back() == "requeue 6-7"; }));
+  EXPECT_TRUE(one_.settles().back().settled(0).unseen());
+}
+
+TEST_F(Consuming, ItsDescriptorIsReadableUntilACallFindsNothing) {
+  Connection connection = open();
+  Consumer consumer = subscribe(connection);
+  pollfd watched{*consumer.descriptor(), POLLIN, 0};
+  EXPECT_EQ(::poll(&watched, 1, 0), 0);
+  one_.deliver(1, 1, {"a"});
+  ASSERT_EQ(::poll(&watched, 1, static_cast<int>(kLong.count())), 1);
+  EXPECT_TRUE(consumer.next({}));
+  EXPECT_EQ(::poll(&watched, 1, 0), 1);
+  EXPECT_FALSE(consumer.next({}));
+  EXPECT_EQ(::poll(&watched, 1, 0), 0);
+  ASSERT_TRUE(connection.close());
+  EXPECT_EQ(::poll(&watched, 1, 0), 1);
+}
+
+TEST_F(Consuming, ASubscriberToAnExchangeLearnsOfAGapBetweenItsDeliveries) {
+  std::atomic<int> binds{0};
+  one_.edit([&](auto& behaviour) {
+    behaviour.on_request = [&](const v1::Request& request, v1::Reply& reply, std::string&) {
+      if (request.has_queue_declare()) reply.mutable_queue_declare_ok()->set_name("amq.gen-1");
+      // The exchange is missing for a moment after the reconnect.
+      if (request.has_bind() && ++binds == 2) reply.mutable_error()->set_code(404);
+    };
+  });
+  Connection connection = open();
+  std::vector<std::string> events;
+  Result<Consumer> consumer =
+      connection.subscribe_exchange("e", {.on_gap = [&] { events.emplace_back("gap"); }});
+  ASSERT_TRUE(consumer);
+  const auto deliver = [&](std::size_t consumes, const std::string& body) {
+    ASSERT_TRUE(one_.wait_until([&] { return count_requests(v1::Request::kConsume) == consumes; }));
+    one_.deliver(one_.requests().back().consume().consumer(), 1, {body});
+  };
+  deliver(1, "before");
+  reconnect(connection, one_);
+  deliver(2, "after the reconnect");
+  v1::RouterFrame frame;
+  frame.mutable_consumer_cancelled()->set_consumer(2);
+  frame.mutable_consumer_cancelled()->mutable_reason()->mutable_cause()->set_reason(
+      v1::ErrorCause::QUEUE_RESTARTED);
+  one_.send(frame);
+  deliver(3, "after the node's restart");
+  for (int i = 0; i < 3; ++i) {
+    const Result<Delivery> delivery = consumer->next(kLong);
+    events.emplace_back(delivery->body());
+  }
+  EXPECT_EQ(events, (std::vector<std::string>{"before", "gap", "after the reconnect", "gap",
+                                              "after the node's restart"}));
+  EXPECT_EQ(count_requests(v1::Request::kQueueDeclare), 2u);
+  consumer->close();
+  ASSERT_TRUE(one_.wait_until([&] { return count_requests(v1::Request::kQueueDelete) == 1; }));
 }
 
 TEST_F(Consuming, EndsWhenItsQueueIsGoneAfterTheReconnect) {
@@ -365,7 +507,7 @@ TEST_F(Consuming, RunsTheHandlerOnAThreadOfItsOwnInOrder) {
   Connection connection = open();
   std::vector<std::string> seen;
   std::promise<void> all;
-  ConsumerOptions settings;
+  ConsumerOptions settings = with_prefetch(500);
   settings.auto_ack = true;
   const std::thread::id here = std::this_thread::get_id();
   Result<Consumer> consumer = connection.subscribe("q", settings, [&](const Delivery& delivery) {

@@ -61,8 +61,9 @@ class BareSession : private SessionEvents {
     }
     auto done = std::make_shared<std::promise<Status>>();
     consumers_.subscribe(
-        std::make_shared<ConsumerCore>(1, "q", ConsumerOptions{}, nullptr, mailbox_, &consumers_),
-        now_, done);
+        std::make_shared<ConsumerCore>("q", ConsumerOptions{}, ConsumerCore::Callbacks{}, mailbox_,
+                                       &consumers_),
+        std::nullopt, now_, done);
     session_.poll(now_ += std::chrono::milliseconds(2));
   }
   ~BareSession() override {

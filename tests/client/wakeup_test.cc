@@ -73,7 +73,7 @@ TEST_F(ClientWakeup, ClearsALateSignal) {
 
 TEST_F(ClientWakeup, PublishesRequestsAndAcksNeverWaitForATimer) {
   Connection connection = open_without_timers();
-  Consumer consumer = *connection.subscribe("q");
+  Consumer consumer = *connection.subscribe("q", {.prefetch = 500});
   for (std::uint64_t i = 1; i <= 300; ++i) {
     ASSERT_TRUE(completes(connection.publisher().publish_confirmed(message_)));
     ASSERT_TRUE(completes(connection.admin().declare_queue_async("q")));
@@ -90,7 +90,7 @@ TEST_F(ClientWakeup, AFullBatchWakesTheIoThread) {
   settings.max_batch_messages = 2;
   int wakeups = 0;
   PublishWindow window(settings, [&] { ++wakeups; });
-  for (int i = 0; i < 2; ++i) ASSERT_TRUE(window.publish(message_, nullptr, true));
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(window.publish(Message(message_), nullptr, true));
   EXPECT_EQ(wakeups, 2);  // once when the batch is opened and once when it is full
 }
 
@@ -100,10 +100,10 @@ TEST_F(ClientWakeup, LosingTheSessionWakesAPublisherThatHasRoom) {
   settings.full_timeout = std::chrono::hours(1);
   std::atomic<int> wakeups = 0;
   PublishWindow window(settings, [&] { ++wakeups; });
-  for (int i = 0; i < 8; ++i) ASSERT_TRUE(window.publish(message_, nullptr, true));
+  for (int i = 0; i < 8; ++i) ASSERT_TRUE(window.publish(Message(message_), nullptr, true));
   wakeups = 0;
-  const auto blocked =
-      std::async(std::launch::async, [&] { return window.publish(message_, nullptr, true); });
+  const auto blocked = std::async(std::launch::async,
+                                  [&] { return window.publish(Message(message_), nullptr, true); });
   EXPECT_TRUE(eventually([&] { return wakeups > 0; }));
   EXPECT_EQ(blocked.wait_for(std::chrono::milliseconds(20)), std::future_status::timeout);
   Settlement settlement;

@@ -81,7 +81,7 @@ TEST_F(Expiry, Line25TtlKeepsRunningAcrossRestartsAndRequeues) {
 
 TEST_F(Expiry, Line25UnackedMessagesExpireWhenRequeued) {
   queue_with_ttl("q", 0);
-  auto consumer = connection().subscribe("q");
+  auto consumer = connection().subscribe("q", {.prefetch = 2});
   ASSERT_TRUE(consumer);
   publish_routed("", "q", "first");
   publish_routed("", "q", "second");

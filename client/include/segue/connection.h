@@ -38,6 +38,13 @@ struct ServerInfo {
 ///
 /// Thread-safe, except for moving and destruction. Consumers and deliveries may outlive the
 /// connection; their calls then fail with CLOSED or do nothing.
+///
+/// A child process must open its own connection after fork(). On an inherited connection, and on
+/// its consumers and deliveries, calls fail with NOT_ALLOWED or do nothing. Closing or destroying
+/// them does not affect the parent.
+///
+/// In every timeout, std::chrono::milliseconds::max() means for ever. An exception that leaves a
+/// handler or callback on one of the library's threads ends the process with std::terminate().
 class Connection {
  public:
   /// Connects to a router, blocking for up to `options.connect_timeout`.
@@ -65,12 +72,20 @@ class Connection {
   Result<Consumer> subscribe(const std::string& queue, const ConsumerOptions& options,
                              Consumer::Handler handler);
 
+  /// Subscribes to the messages that `exchange` routes from now on, as a ZeroMQ SUB socket does.
+  /// They arrive through a temporary queue, which is declared again after a reconnect, and need no
+  /// acknowledgement. Uses push mode if `handler` is set. Returns NOT_FOUND if the exchange does
+  /// not exist.
+  Result<Consumer> subscribe_exchange(const std::string& exchange,
+                                      const ExchangeSubscription& subscription = {},
+                                      Consumer::Handler handler = nullptr);
+
   /// Fetches one message without subscribing. Returns nullopt if the queue has no ready message.
   Result<std::optional<Delivery>> get(const std::string& queue, bool no_ack = false);
 
   /// Waits up to `timeout` for outstanding confirms and acks, then disconnects and stops the I/O
-  /// thread. Unsettled deliveries are requeued. Returns TIMEOUT if messages remain unconfirmed.
-  /// Later calls do nothing.
+  /// thread. Unsettled deliveries are requeued. Returns TIMEOUT if messages remain unconfirmed, or
+  /// else a rejection that no wait, callback or confirm handler has seen. Later calls do nothing.
   Status close(std::chrono::milliseconds timeout);
   /// Calls close() with ConnectionOptions::close_timeout.
   Status close();
@@ -88,6 +103,7 @@ class Connection {
 
  private:
   friend class ConnectionCore;
+  friend class Requester;
   explicit Connection(std::shared_ptr<ConnectionCore> core) : core_(std::move(core)) {}
 
   std::shared_ptr<ConnectionCore> core_;

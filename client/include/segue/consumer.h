@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "segue/delivery.h"
 #include "segue/result.h"
@@ -17,7 +18,11 @@ class ConsumerCore;
 
 struct ConsumerOptions {
   /// The maximum number of unsettled deliveries. 0 means unlimited.
-  std::uint32_t prefetch = 500;
+  ///
+  /// By default, the limit follows the application, which then buffers about a second of its own
+  /// work. It starts at 1 and is at most 500. It also grows if the application waits for a message
+  /// while it holds all of them unsettled.
+  std::optional<std::uint32_t> prefetch{};
   /// The maximum unsettled body bytes. A single larger message is still delivered. 0 means
   /// unlimited.
   std::uint64_t prefetch_bytes = 0;
@@ -27,6 +32,8 @@ struct ConsumerOptions {
   /// Consumers with a higher priority are served first, until their prefetch limit is reached.
   std::int32_t priority = 0;
   /// Requests to be the queue's only consumer. Conflicting subscriptions fail with ACCESS_REFUSED.
+  /// After a reconnect, the conflict may be with this consumer's old session, so the client retries
+  /// for three heartbeat intervals plus the request timeout.
   bool exclusive = false;
   /// "x-consumer-timeout" requeues deliveries left unsettled for that many milliseconds, overriding
   /// the queue's setting. "x-priority" is equivalent to `priority`. "x-stream-offset" selects the
@@ -43,7 +50,23 @@ struct ConsumerOptions {
   std::string tag{};
 };
 
-/// A subscription to a queue, renewed automatically after a reconnect.
+/// Options for Connection::subscribe_exchange().
+struct ExchangeSubscription {
+  /// The binding keys. The default matches every message of a topic or fanout exchange.
+  std::vector<std::string> keys = {"#"};
+  /// The arguments of the bindings, which a headers exchange matches.
+  Table arguments{};
+  /// The arguments of the temporary queue. Set "x-max-length" to limit a slow subscriber's backlog.
+  Table queue_arguments{};
+  /// Called when the subscription works again after an interruption, in which messages may have
+  /// been missed. Runs between the deliveries from before and after the gap, on the thread that
+  /// calls Consumer::next() or on the handler's thread.
+  std::function<void()> on_gap{};
+};
+
+/// A subscription to a queue, renewed automatically after a reconnect. When a session ends, the
+/// broker requeues its deliveries, so the consumer drops those that it has buffered, except with
+/// `no_ack`.
 ///
 /// Thread-safe, but must not be destroyed from within its own handler.
 class Consumer {
@@ -64,7 +87,14 @@ class Consumer {
   /// not wait to fill the batch, and does not allocate per message.
   Result<Deliveries> next_batch(std::size_t max, std::chrono::milliseconds timeout);
 
-  /// Changes the prefetch limits. Blocks until the broker replies.
+  /// Returns a file descriptor for poll() or zmq::poll(). It becomes readable when next() would not
+  /// wait, and stays readable until next() has returned TIMEOUT, so call that with a timeout of 0.
+  /// Do not read or close the descriptor. It is valid until the consumer is destroyed.
+  ///
+  /// Returns NOT_ALLOWED in push mode, and RESOURCE_ERROR if the process has no descriptor left.
+  Result<int> descriptor();
+
+  /// Sets fixed prefetch limits. Blocks until the broker replies.
   Status set_prefetch(std::uint32_t messages, std::uint64_t bytes = 0);
 
   /// Waits for a running handler, cancels the subscription and returns all buffered deliveries to
@@ -74,6 +104,7 @@ class Consumer {
   /// to the request timeout. Later calls do nothing.
   void close();
 
+  /// Returns the queue's name, or "" for a subscription to an exchange.
   const std::string& queue() const;
   /// Returns the reason if the broker has cancelled this consumer.
   std::optional<Error> cancelled() const;

@@ -31,8 +31,8 @@ class ConsumerPoller {
   ///
   /// A consumer is ready if Consumer::next() would return at once: it has a delivery, it was
   /// cancelled, or its connection was closed. It is reported for as long as that is true, so close
-  /// a consumer that has ended. A reconnect discards buffered deliveries, so next() can still time
-  /// out.
+  /// a consumer that has ended. A disconnect discards buffered deliveries, so next() can still time
+  /// out. After fork(), the child's wait() reports one consumer, whose next() returns the error.
   std::vector<std::uint64_t> wait(std::chrono::milliseconds timeout);
 
  private:

@@ -36,6 +36,10 @@ class Delivery {
   /// Returns the message's offset if it comes from a stream. Settling it then only returns credit.
   std::optional<std::uint64_t> offset() const;
 
+  /// Returns true once the session of this delivery has ended. Settling then has no effect, and the
+  /// broker may have given the message to another consumer, so a long job can stop early.
+  bool session_ended() const;
+
   /// Acknowledges the message, which removes it from the queue. Does nothing with `no_ack`.
   void ack() const;
   /// Rejects the message without requeueing. It is dead-lettered or dropped.

@@ -38,8 +38,9 @@ struct BlockedState {
 struct ConnectionOptions {
   /// Router endpoints, each as HOST:PORT, tcp://HOST:PORT or ipc://PATH.
   std::vector<std::string> routers = {"tcp://127.0.0.1:5680"};
-  /// Each connection tries `routers` in its own random order, so that clients spread evenly, also
-  /// after a router fails. Set it to false to keep the given order.
+  /// Each connection tries `routers`, and the addresses of each host name, in its own random order.
+  /// Clients then spread evenly, also after a router fails. Set it to false to keep the given
+  /// order.
   bool shuffle_routers = true;
   /// Identifies the application in the broker's logs, e.g. "billing-worker 1.4".
   std::string client_name = "segue-client";
@@ -57,7 +58,8 @@ struct ConnectionOptions {
   std::string password;
   /// If set, returns the OAuth 2 token that replaces `user` and `password`. The router ends the
   /// session when the token expires, and the client reconnects with the next one. Runs on the I/O
-  /// thread for each connection attempt, so it must return quickly and must not throw.
+  /// thread for each connection attempt, so it must return quickly. If it throws, that attempt
+  /// fails.
   std::function<std::string()> token{};
   /// A file of one or more router public keys. If set, the client encrypts the connection and
   /// accepts only routers that have one of these keys. Otherwise nothing is encrypted, not even the

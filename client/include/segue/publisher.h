@@ -102,8 +102,10 @@ class Publisher {
 
   /// Blocks until every message published so far is confirmed or rejected.
   ///
-  /// Returns the first rejection since the previous call, TIMEOUT if messages are still unconfirmed
-  /// after `timeout`, or CLOSED. Must not be called from a confirm handler.
+  /// Fails if a message of the calling thread was rejected since that thread's previous call. Also
+  /// fails with another thread's rejection that nobody has seen, unless that thread is waiting too.
+  /// Returns TIMEOUT if messages are still unconfirmed after `timeout`, or CLOSED. Must not be
+  /// called from a confirm handler.
   Status wait_for_confirms(std::chrono::milliseconds timeout = std::chrono::seconds(30));
 
   /// Sets the handler for confirms and rejections, replacing any previous one. Set it before

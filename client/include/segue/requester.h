@@ -15,32 +15,35 @@ namespace segue::client {
 /// Sends RPC requests and receives their replies through the pseudo-queue amq.reply-to, so that no
 /// reply queue has to be declared. Each connection supports one Requester. Thread-safe.
 ///
-/// A reply is lost if the responder fails or this connection reconnects. A request that fails with
-/// TIMEOUT may therefore have been processed.
+/// A request that is made during an outage is sent after the reconnect, unless it has timed out by
+/// then. A request that was already sent fails with DISCONNECTED when the session ends, because its
+/// reply is lost. After that error or TIMEOUT, the request may still be processed.
 class Requester {
  public:
-  /// Starts consuming replies. `connection` must outlive all requests. Returns ACCESS_REFUSED if
-  /// the connection already has a Requester.
+  /// Starts consuming replies. Returns ACCESS_REFUSED if the connection already has a Requester.
   static Result<Requester> open(Connection& connection);
 
   Requester(Requester&&) noexcept;
   Requester& operator=(Requester&&) noexcept;
+  /// Fails the unanswered requests with CLOSED. Those that are not sent yet are never sent.
   ~Requester();
 
   /// Publishes `message` and waits for the reply. Overwrites its reply_to and correlation_id.
-  /// Returns NO_ROUTE if it matches no queue, the publish error if it is rejected, or TIMEOUT.
+  /// Returns NO_ROUTE if it matches no queue, the publish error if it is rejected, DISCONNECTED or
+  /// TIMEOUT.
   Result<Delivery> request(Message message, std::chrono::milliseconds timeout);
-  /// Like request(), but returns a future that never times out. Destroying the Requester fails the
-  /// future with CLOSED.
-  std::future<Result<Delivery>> request_async(Message message);
+  /// Like request(), but returns a future. Dropping the future does not end the request, so pass a
+  /// timeout if a responder may never answer.
+  std::future<Result<Delivery>> request_async(
+      Message message, std::chrono::milliseconds timeout = std::chrono::milliseconds::max());
 
  private:
-  class State;
-  Requester(Connection& connection, std::shared_ptr<State> state, Consumer consumer);
+  Requester(std::weak_ptr<ConnectionCore> connection, Consumer replies)
+      : connection_(std::move(connection)), replies_(std::move(replies)) {}
+  void close();
 
-  Connection* connection_;
-  std::shared_ptr<State> state_;
-  Consumer consumer_;
+  std::weak_ptr<ConnectionCore> connection_;
+  Consumer replies_;
 };
 
 /// Publishes `body` as the reply to `request` and returns its sequence number. Returns

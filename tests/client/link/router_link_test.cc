@@ -2,6 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <set>
+
 #include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 
@@ -32,6 +35,21 @@ TEST(RouterLink, DiscardsFramesQueuedOnARefusedConnection) {
   // ms.
   poller.wait(std::chrono::milliseconds(400));
   EXPECT_FALSE(router.receive(message)) << message.header.view();
+}
+
+TEST(RouterLink, EachSeedHasItsOwnStableOrderOfAddresses) {
+  std::vector<std::string> answer = {"10.0.0.1", "10.0.0.2", "10.0.0.3"};
+  const auto rotating_dns = [&](const std::string&) {
+    std::ranges::rotate(answer, answer.begin() + 1);
+    return answer;
+  };
+  std::set<std::vector<std::string>> orders;
+  for (std::uint64_t seed = 0; seed < 100; ++seed) {
+    const NameLookup::Resolver resolve = shuffling_resolver(rotating_dns, seed);
+    EXPECT_EQ(*resolve("routers"), *resolve("routers"));
+    orders.insert(*resolve("routers"));
+  }
+  EXPECT_EQ(orders.size(), 6u);
 }
 
 }  // namespace

@@ -1,0 +1,60 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "segue/publisher.h"
+
+namespace segue::client {
+
+/// Remembers rejections until wait_for_confirms() has reported them to the threads that published
+/// the messages. Keeps at most one for each live thread, and one for all threads that have ended.
+///
+/// Not thread-safe. on_publish(), begin_wait() and end_wait() refer to the calling thread.
+class RejectionTracker {
+ public:
+  /// Requires that sequence numbers are consecutive, and that each is confirmed or rejected once.
+  void on_publish(std::uint64_t seq);
+  void on_confirmed(const SeqRange& seqs) { settle(seqs, nullptr, true); }
+  /// `is_seen` means that the messages have callbacks, so that other threads need not be told.
+  void on_rejected(const Rejection& rejection, bool is_seen) {
+    settle(rejection.seqs, &rejection.error, is_seen);
+  }
+
+  void begin_wait();
+  /// Ends a wait, and returns the rejection that it must report. That is the caller's own, or else
+  /// one that nobody has seen or is about to see. Reports nothing unless the wait `is_complete`.
+  std::optional<Error> end_wait(bool is_complete);
+  /// Returns a rejection that nobody has seen.
+  std::optional<Error> unseen() const;
+
+ private:
+  /// Identifies a thread, and expires when it ends. Unlike a thread id, it is never reused.
+  using Thread = std::weak_ptr<const void>;
+  /// Consecutive messages of one thread.
+  struct Run {
+    Thread thread;
+    std::uint64_t last_seq;
+    std::uint64_t unsettled;
+  };
+  struct Unreported {
+    Error error;
+    bool is_seen = false;  // by a callback, or by another thread than the publisher
+  };
+
+  /// `error` is null for a confirm.
+  void settle(const SeqRange& seqs, const Error* error, bool is_seen);
+  void remember(const Thread& thread, const Error& error, bool is_seen);
+  /// Marks the unseen rejections of threads that are not waiting as seen, and returns one of them.
+  std::optional<Error> take_unseen();
+
+  std::map<std::uint64_t, Run> runs_;  // those with unsettled messages, by first sequence number
+  std::map<Thread, Unreported, std::owner_less<>> unreported_;
+  std::optional<Error> orphaned_;  // unseen, and its thread has ended
+  // The threads that are waiting, each with another thread's rejection that it must report.
+  std::map<Thread, std::optional<Error>, std::owner_less<>> waiting_;
+};
+
+}  // namespace segue::client

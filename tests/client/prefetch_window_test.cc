@@ -1,0 +1,72 @@
+#include "client/prefetch_window.h"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+
+namespace segue::client {
+namespace {
+
+using namespace std::chrono_literals;
+
+class PrefetchWindowTest : public ::testing::Test {
+ protected:
+  void pass(Duration time) { window_.update(now_ += time); }
+  /// Runs `jobs` jobs, one after the other.
+  void work(int jobs, Duration each) {
+    for (int i = 0; i < jobs; ++i) {
+      window_.on_taken(1);
+      pass(each);
+      window_.on_settled(1);
+      window_.on_waiting();
+      pass({});
+    }
+  }
+
+  PrefetchWindow window_;
+  TimePoint now_{};
+};
+
+TEST_F(PrefetchWindowTest, HoldsAboutASecondOfWork) {
+  work(10, 5min);
+  EXPECT_EQ(window_.size(), 1u);
+  work(100, 100ms);
+  EXPECT_NEAR(window_.size(), 10, 2);
+  work(600, 1us);
+  EXPECT_EQ(window_.size(), PrefetchWindow::kMaxSize);
+  work(10, 500ms);
+  EXPECT_LE(window_.size(), 2u);
+}
+
+TEST_F(PrefetchWindowTest, ReturnsToOneMessageWhileTheQueueIsEmpty) {
+  work(1000, 1us);
+  pass(1s);
+  EXPECT_EQ(window_.size(), 1u);
+  EXPECT_EQ(window_.deadline(), std::nullopt);
+  window_.on_waiting();
+  pass(1h);
+  EXPECT_EQ(window_.size(), 1u);
+}
+
+TEST_F(PrefetchWindowTest, GrowsForAnApplicationThatWaitsWithItsWholeWindow) {
+  for (std::uint32_t held = 1; held < 600; ++held) {
+    window_.on_taken(1);
+    pass(10s);
+    EXPECT_EQ(window_.size(), std::min(held, PrefetchWindow::kMaxSize));
+    window_.on_waiting();
+    pass(10s);
+    EXPECT_EQ(window_.size(), std::min(held + 1, PrefetchWindow::kMaxSize));
+  }
+}
+
+TEST_F(PrefetchWindowTest, GrowsOnALinkWhoseRoundTripExceedsASecond) {
+  window_.set_round_trip(3s);
+  for (int round = 0; round < 20; ++round) {
+    pass(3s);
+    work(static_cast<int>(window_.size()), 1us);
+  }
+  EXPECT_EQ(window_.size(), PrefetchWindow::kMaxSize);
+}
+
+}  // namespace
+}  // namespace segue::client
