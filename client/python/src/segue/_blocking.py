@@ -7,7 +7,6 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from . import aio
 from ._delivery import Delivery
 from ._driver import Driver
-from ._hosts import ThreadWaiter
 from ._options import Options, with_arguments_of
 
 P = ParamSpec("P")
@@ -20,7 +19,7 @@ def _run(coroutine: Coroutine[Any, Any, T]) -> T:
     except StopIteration as stop:
         result: T = stop.value
         return result
-    raise AssertionError("a coroutine suspended although it waits with a ThreadWaiter")
+    raise AssertionError("a coroutine suspended although its driver does not use asyncio")
 
 
 def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[Any, P], T]:
@@ -117,4 +116,4 @@ def connect(options: Options) -> Connection:
 
     Raises DISCONNECTED if no router answers in time, or the routers' error, such as ACCESS_REFUSED, if all refuse.
     """
-    return Connection(_run(aio.Connection._open(Driver(options, ThreadWaiter))))
+    return Connection(_run(aio.Connection._open(Driver(options, uses_asyncio=False))))

@@ -1,7 +1,5 @@
 """A received message and its settlement."""
 
-from functools import cached_property
-
 from ._core.consumers import Message
 from ._driver import Driver
 from ._errors import Error, ErrorCode
@@ -30,6 +28,7 @@ class Delivery:
         self._driver = driver
         self._message = message
         self._settled = False
+        self._properties: Properties | None = None
 
     def __repr__(self) -> str:
         return f"<Delivery of {len(self.body)} bytes with routing key {self.routing_key!r}>"
@@ -42,9 +41,12 @@ class Delivery:
     def routing_key(self) -> str:
         return self._message.header.routing_key
 
-    @cached_property
+    @property
     def properties(self) -> Properties:
-        return decode_properties(self._message.header.properties)
+        # In Python 3.11, cached_property takes a global lock, which the child of a fork could inherit locked.
+        if not self._properties:
+            self._properties = decode_properties(self._message.header.properties)
+        return self._properties
 
     @property
     def session_ended(self) -> bool:

@@ -5,9 +5,7 @@ import contextlib
 import math
 import multiprocessing.util
 import os
-import queue
 import sys
-import threading
 import time
 import typing
 import weakref
@@ -33,8 +31,6 @@ _CLOSE_LINGER_MS = 200
 _MAX_SLEEP = 3600.0
 # How long a task or greenlet may keep calling without letting others run.
 _TIME_SLICE = 0.001
-# Further events are dropped while a callback or log handler hangs.
-_MAX_EVENTS = 10_000
 # Limits the wait for callbacks, because the caller may hold a lock that one of them needs.
 _EVENT_TIMEOUT = 2.0
 
@@ -72,22 +68,23 @@ class Driver:
 
     Callers change the protocol's state through post(). An interrupt therefore cannot leave that state half changed, and
     signal handlers and finalizers can call in at any point. Log handlers and callbacks run on an event thread, because
-    they may wait for a lock whose holder waits for the I/O thread.
+    they may wait for a lock whose holder waits for the I/O thread. Under gevent, only the I/O thread is a real one.
     """
 
-    def __init__(self, options: Options, waiter: type[ThreadWaiter] | type[TaskWaiter]) -> None:
+    def __init__(self, options: Options, uses_asyncio: bool) -> None:
         self._host = detect_host()
+        self._waiter: type[ThreadWaiter] | type[TaskWaiter] = TaskWaiter if uses_asyncio else self._host.waiter
         self.options = options
         self.core = Protocol(options)
         self.stopped = False
         #: From this time on, a call that need not wait calls pause().
-        self.pause_at = 0.0 if waiter is TaskWaiter or self._host.is_cooperative else math.inf
+        self.pause_at = math.inf if self._waiter is ThreadWaiter else 0.0
         self._pid = _update_pid()
         self._on_stop = Signal()
-        self._waiter = waiter
         self._keys = Keys(options)
         self._commands: deque[tuple[Callable[..., object], tuple[object, ...]]] = deque()
-        self._events: queue.SimpleQueue[Callable[[], object] | None] = queue.SimpleQueue()
+        self._has_events = Signal()
+        self._events_ended = False
         self._wakeup: Flag | None = Flag()
         # The I/O thread's iteration, and the last one in which it was woken.
         self._iteration, self._woken_in = 0, -1
@@ -103,8 +100,8 @@ class Driver:
         self.exit_warning = multiprocessing.util.Finalize(
             self, _warn_of_unconfirmed, (self.core.publishes,), exitpriority=0
         )
-        threading.Thread(target=self._run_events, name="segue-events", daemon=True).start()
-        threading.Thread(target=self._run, name="segue", daemon=True).start()
+        self._host.start("segue-events", self._run_events)
+        self._host.start_native("segue", self._run)
 
     # Any thread
 
@@ -198,26 +195,38 @@ class Driver:
 
     async def flush_events(self) -> None:
         """Waits briefly until the callbacks and log handlers have been given the events so far."""
-        done = Signal()
-        flushed: list[bool] = []
-
-        def mark() -> None:
-            flushed.append(True)
-            done.fire()
-
-        self.post(lambda: self.core.events.append(mark))
-        await self.wait(done, lambda: flushed, _EVENT_TIMEOUT)
+        waiter = self._waiter()
+        self.core.events.append(waiter.wake)
+        self._has_events.fire()
+        if not self._events_ended:
+            await waiter.sleep(_EVENT_TIMEOUT)
 
     async def stop(self) -> None:
         self.post(self.core.close, Error(ErrorCode.CLOSED, "the connection is closed"))
         await self.wait(Signal(), lambda: self.stopped, math.inf)
+        await self.flush_events()
 
     # The event thread
 
     def _run_events(self) -> None:
         self._local.is_own_thread = True
-        while (event := self._events.get()) and not self.is_inherited:
-            run_callback(event)
+        events = self.core.events
+        # Unlike a thread, a greenlet lives on in the child of a fork.
+        while _pid == self._pid and (events or not self._events_ended):
+            if events:
+                try:
+                    run_callback(events.popleft())
+                except BaseException:  # such as SystemExit, which ends this thread
+                    self._host.start("segue-events", self._run_events)
+                    raise
+                continue
+            waiter = self._host.waiter()
+            self._has_events.add(waiter.wake)
+            if self.stopped:
+                self._events_ended = True
+            elif not events:
+                waiter.block(_MAX_SLEEP)
+            self._has_events.discard(waiter.wake)
 
     # A thread for each connection attempt
 
@@ -231,7 +240,7 @@ class Driver:
             if self.options.token and not isinstance(token, str):
                 raise TypeError(f"it returned {type(token).__name__} instead of str")
             proceed = partial(self.core.start, addresses, token)
-        except Exception as error:
+        except BaseException as error:  # includes gevent.Timeout
             proceed = partial(self.core.lose, Error(ErrorCode.DISCONNECTED, f"{step} failed: {error!r}"))
         self.post(self._on_prepared, endpoint, proceed)
 
@@ -250,31 +259,22 @@ class Driver:
             context = zmq.Context()
             while self._iterate(context):
                 pass
-            if self._transport and not self.is_inherited:
+            if self._transport:
                 self._transport.close(_CLOSE_LINGER_MS if core.open_session else 0)
         except Exception as error:
             core.events.append(partial(log.error, "the I/O thread failed", exc_info=error))
             with contextlib.suppress(Exception):
                 core.close(Error(ErrorCode.INTERNAL_ERROR, f"the client's I/O thread failed: {error!r}"))
         finally:
-            # Unlike a thread, a greenlet lives on in the child of a fork, where it must leave the sockets alone.
-            if not self.is_inherited:
-                self._finish(context)
-
-    def _finish(self, context: "zmq.Context[zmq.Socket[bytes]] | None") -> None:
-        self.core.close(Error(ErrorCode.CLOSED, "the connection is closed"))
-        if context:
-            self._host.run_blocking(partial(context.destroy, 0))
-        delivered = threading.Event()
-        for event in (*self.core.events, delivered.set, None):
-            self._events.put(event)
-        delivered.wait(_EVENT_TIMEOUT)
-        self.stopped, self._wakeup = True, None
-        self._commands.clear()
-        self._on_stop.fire()
-        for subscription in self.core.consumers.subscriptions():
-            if subscription.on_ready:
-                subscription.on_ready()
+            if context:
+                context.destroy(0)
+            self.stopped, self._wakeup = True, None
+            self._commands.clear()
+            self._on_stop.fire()
+            self._has_events.fire()
+            for subscription in core.consumers.subscriptions():
+                if subscription.on_ready:
+                    subscription.on_ready()
 
     def _iterate(self, context: "zmq.Context[zmq.Socket[bytes]]") -> bool:
         """Sends, sleeps and receives once. Returns False when the connection has ended."""
@@ -292,18 +292,14 @@ class Driver:
             transport.send(session.take_output(now))
         if core.error:
             return False
-        for event in core.events:
-            if self._events.qsize() < _MAX_EVENTS:
-                self._events.put(event)
-        core.events.clear()
+        if core.events:
+            self._has_events.fire()
 
         assert wakeup
-        sockets = transport.sockets if transport else []
+        sockets = [wakeup.fileno(), *(transport.sockets if transport else [])]
         timeout = 0 if transport and transport.failure else max(deadline - time.monotonic(), 0)
-        ready = self._host.poll(wakeup.fileno(), sockets, timeout)
-        if _pid != self._pid:
-            return False
-        if wakeup.fileno() in ready:
+        ready = dict(zmq.zmq_poll([(each, zmq.POLLIN) for each in sockets], math.ceil(timeout * 1000)))
+        if sockets[0] in ready:
             wakeup.clear()
         self._read_at = time.monotonic()
         if session and transport:
@@ -320,7 +316,7 @@ class Driver:
             if session and session.endpoint not in self._preparing:
                 self._preparing.add(session.endpoint)
                 try:
-                    threading.Thread(target=self._prepare, args=[session.endpoint], daemon=True).start()
+                    self._host.start("segue-connect", partial(self._prepare, session.endpoint))
                 except RuntimeError:  # no thread can be started, as in an atexit function of Python 3.12
                     self._prepare(session.endpoint)
         if session and session.address and not self._transport:

@@ -3,15 +3,11 @@
 import asyncio
 import contextlib
 import importlib
-import math
 import os
 import sys
 import threading
-import time
 from collections.abc import Callable
 from typing import Any
-
-import zmq
 
 
 class Flag:
@@ -49,7 +45,7 @@ class Flag:
 
 
 class ThreadWaiter:
-    """Waits by blocking the calling thread or greenlet. A coroutine that awaits only this never suspends."""
+    """Waits by blocking the calling thread. A coroutine that awaits only this never suspends."""
 
     def __init__(self) -> None:
         # Unlike threading.Event, a bare lock has no state that an interrupt could leave locked for the waker.
@@ -60,12 +56,34 @@ class ThreadWaiter:
         with contextlib.suppress(RuntimeError):  # already woken
             self._lock.release()
 
-    async def sleep(self, timeout: float) -> None:
+    def block(self, timeout: float) -> None:
         self._lock.acquire(timeout=timeout)
+
+    async def sleep(self, timeout: float) -> None:
+        self.block(timeout)
 
     @staticmethod
     async def pause() -> None:
-        time.sleep(0)
+        pass
+
+
+class GreenletWaiter(ThreadWaiter):
+    """Waits by switching to gevent's hub."""
+
+    def __init__(self) -> None:
+        self._loop = sys.modules["gevent"].get_hub().loop
+        self._event = sys.modules["gevent.event"].Event()
+
+    def wake(self) -> None:
+        with contextlib.suppress(ValueError):  # the hub has been destroyed
+            self._loop.run_callback_threadsafe(self._event.set)
+
+    def block(self, timeout: float) -> None:
+        self._event.wait(timeout)
+
+    @staticmethod
+    async def pause() -> None:
+        sys.modules["gevent"].sleep(0)
 
 
 class TaskWaiter:
@@ -94,7 +112,7 @@ class TaskWaiter:
 class Threads:
     """A program whose threads are those of the operating system."""
 
-    is_cooperative = False
+    waiter = ThreadWaiter
 
     def local(self) -> Any:
         """Returns storage for each thread, or for each greenlet if the program uses them."""
@@ -104,40 +122,33 @@ class Threads:
         """Returns True if the caller has interrupted the code that would have to wake it."""
         return False
 
-    def poll(self, descriptor: int, sockets: "list[zmq.Socket[bytes]]", timeout: float) -> dict[object, int]:
-        """Waits until the descriptor or a socket is readable, and returns those that are."""
-        return dict(zmq.zmq_poll([(each, zmq.POLLIN) for each in (descriptor, *sockets)], math.ceil(timeout * 1000)))
+    def start_native(self, name: str, function: Callable[[], None]) -> None:
+        """Starts a thread of the operating system."""
+        threading.Thread(target=function, name=name, daemon=True).start()
 
-    def run_blocking(self, function: Callable[[], None]) -> None:
-        function()
+    def start(self, name: str, function: Callable[[], None]) -> None:
+        """Starts the kind of thread on which the application's code expects to run. Any thread may call this."""
+        self.start_native(name, function)
 
 
 class Greenlets(Threads):
-    """A program in which gevent has replaced threads with greenlets. A call that blocks in C would stop them all."""
+    """A program in which gevent has replaced threads with greenlets."""
 
-    is_cooperative = True
+    waiter = GreenletWaiter
 
     def __init__(self) -> None:
-        self._gevent = importlib.import_module("gevent")
-        self._select = importlib.import_module("gevent.select")
+        importlib.import_module("gevent.event")
+        self._gevent = sys.modules["gevent"]
+        self._loop = self._gevent.get_hub().loop
 
     def in_scheduler(self) -> bool:
         return self._gevent.getcurrent() is self._gevent.get_hub()  # as in a signal handler
 
-    def poll(self, descriptor: int, sockets: "list[zmq.Socket[bytes]]", timeout: float) -> dict[object, int]:
-        # A socket's descriptor signals only changes, so the socket itself must be checked first.
-        if ready := super().poll(descriptor, sockets, 0):
-            self._gevent.sleep(0)
-            return ready
-        poller, pid = self._select.poll(), os.getpid()
-        for each in (descriptor, *(socket.getsockopt(zmq.FD) for socket in sockets)):
-            poller.register(each, self._select.POLLIN)
-        poller.poll(max(math.ceil(timeout * 1000), 1))
-        # In the child of a fork, checking a socket would consume a signal that is meant for the parent.
-        return super().poll(descriptor, sockets, 0) if os.getpid() == pid else {}
+    def start_native(self, name: str, function: Callable[[], None]) -> None:
+        self._gevent.monkey.get_original("_thread", "start_new_thread")(function, ())
 
-    def run_blocking(self, function: Callable[[], None]) -> None:
-        self._gevent.get_hub().threadpool.apply(function)
+    def start(self, name: str, function: Callable[[], None]) -> None:
+        self._loop.run_callback_threadsafe(self._gevent.spawn, function)
 
 
 def detect_host() -> Threads:

@@ -17,7 +17,7 @@ from ._core.window import Window
 from ._delivery import Delivery
 from ._driver import Driver, run_callback
 from ._errors import Error, ErrorCode
-from ._hosts import Flag, TaskWaiter
+from ._hosts import Flag
 from ._options import Options, with_arguments_of
 from ._values import DeclaredQueue, Properties, QueueStatus, Table, encode_header, encode_table
 from .v1 import client_pb2 as pb
@@ -43,7 +43,7 @@ async def connect(options: Options) -> "Connection":
 
     Raises DISCONNECTED if no router answers in time, or the routers' error, such as ACCESS_REFUSED, if all refuse.
     """
-    return await Connection._open(Driver(options, TaskWaiter))
+    return await Connection._open(Driver(options, uses_asyncio=True))
 
 
 class Connection:
@@ -544,9 +544,9 @@ class Consumer:
         if now >= driver.pause_at:
             await driver.pause()
         while True:
-            message = self._take() or await driver.wait(
-                self._subscription.changed, self._take, now + timeout - time.monotonic()
-            )
+            message: Message | bool | None = self._take()
+            if not message:
+                message = await driver.wait(self._subscription.changed, self._take, now + timeout - time.monotonic())
             if not isinstance(message, Message):
                 return None
             if message.header is not GAP:

@@ -1,4 +1,5 @@
 import logging
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 
@@ -16,6 +17,9 @@ from .session import Session
 from .signal import Signal
 
 log = logging.getLogger("segue")
+
+# The oldest events are dropped while a callback or log handler hangs.
+_MAX_EVENTS = 10_000
 
 
 class Protocol:
@@ -38,7 +42,7 @@ class Protocol:
         #: Set once the connection has ended for good.
         self.error: Error | None = None
         #: Calls of the logger and of the application's callbacks, which the owner takes and runs.
-        self.events: list[Callable[[], object]] = []
+        self.events: deque[Callable[[], object]] = deque(maxlen=_MAX_EVENTS)
         self._options = options
         self._blocked_shards: set[int] = set()
         self._blocked_reason: str | None = None
@@ -174,9 +178,9 @@ class Protocol:
         match kind:
             case "hello_ok":
                 self._emit(log.info, "connected to router %s at %s", frame.hello_ok.router_id, session.endpoint)
+                self._emit(self._options.on_state, ConnectionState.CONNECTED, None)
                 session.limits, session.open = frame.hello_ok, True
                 self.publishes.begin_session(session.limits)
-                self._emit(self._options.on_state, ConnectionState.CONNECTED, None)
                 self.opened.fire()
             case "reply":
                 self.requests.on_reply(frame.reply, bodies)

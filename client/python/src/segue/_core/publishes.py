@@ -1,4 +1,4 @@
-import threading
+import _thread
 from collections import deque
 from collections.abc import Iterator
 
@@ -28,8 +28,8 @@ class Publishes:
         # The last message that _admit() has seen, followed by the newer ones.
         self._added = deque([Confirmation(b"", b"", None)])
         self._added[0].seq = options.first_seq - 1
-        # Keeps two threads from taking the same sequence number.
-        self._lock = threading.RLock()
+        # Keeps two threads from taking the same sequence number. gevent does not replace this class.
+        self._lock = getattr(_thread, "RLock")()
         self._sealed = False
         # The window is full once the last message has reached one of these limits.
         self._seq_limit = options.first_seq - 1 + options.max_in_flight_messages

@@ -10,5 +10,5 @@ class Signal(set[Callable[[], None]]):
     def fire(self) -> None:
         if self:
             for wake in self.copy():
-                self.discard(wake)
                 wake()
+                self.discard(wake)
