@@ -1,4 +1,7 @@
 import asyncio
+import gc
+import time
+import weakref
 
 import pytest
 import segue
@@ -68,6 +71,83 @@ def test_a_cancelled_task_keeps_no_message(cluster, connection, queue, operation
     bodies = fill(connection, queue, 1)
     eventually(lambda: asyncio.run(main()))
     assert drain(connection, queue) == bodies
+
+
+@pytest.mark.parametrize("operation", ["receive", "publish", "wait_for_confirms"])
+def test_calls_that_need_not_wait_let_other_tasks_run(cluster, connection, queue, operation):
+    async def count_turns(turns):
+        while True:
+            turns.append(await asyncio.sleep(0))
+
+    async def main():
+        async with await segue.aio.connect(cluster.endpoint()) as busy:
+            consumer = await busy.consume(queue, prefetch=20)
+            eventually(lambda: len(consumer._subscription.buffer) == 20)
+            calls = {"receive": consumer.receive, "publish": lambda: busy.publish(queue, b"")}
+            counter = asyncio.create_task(count_turns(turns := []))
+            for _ in range(20):
+                await calls.get(operation, busy.wait_for_confirms)()
+                time.sleep(0.002)  # a job that does not yield
+            counter.cancel()
+            assert len(turns) >= 15
+
+    fill(connection, queue, 20)
+    asyncio.run(main())
+
+
+def test_a_receive_that_is_cancelled_while_it_yields_loses_no_message(cluster, connection, queue):
+    async def work(consumer, received):
+        while True:
+            received.append((await consumer.receive()).body)
+            time.sleep(0.002)
+
+    async def main():
+        async with await segue.aio.connect(cluster.endpoint()) as worker:
+            consumer, received = await worker.consume(queue, no_ack=True), []
+            while len(received) < len(bodies):
+                task = asyncio.create_task(work(consumer, received))
+                await asyncio.sleep(0)
+                task.cancel()
+            assert received == bodies
+
+    bodies = fill(connection, queue, 20)
+    asyncio.run(asyncio.wait_for(main(), TIMEOUT))
+
+
+@pytest.mark.parametrize("wrap", [asyncio.gather, asyncio.create_task, lambda call: asyncio.wait_for(call, TIMEOUT)],
+                         ids=["gather", "create_task", "wait_for"])
+def test_a_message_belongs_to_the_task_that_called_publish(cluster, wrap):
+    async def child(connection):
+        with fails_with("NO_ROUTE"):
+            await connection.wait_for_confirms()
+        await connection.wait_for_confirms()
+
+    async def main():
+        async with await segue.aio.connect(cluster.endpoint()) as connection:
+            await wrap(connection.publish("missing", b"", mandatory=True))
+            await asyncio.create_task(child(connection))
+            with fails_with("NO_ROUTE"):
+                await wrap(connection.wait_for_confirms())
+            with fails_with("NO_ROUTE"):
+                await wrap(connection.publish_confirmed("missing", b""))
+
+    asyncio.run(main())
+
+
+def test_an_unseen_rejection_outlives_its_task_without_keeping_it_alive(cluster):
+    async def publish(connection):
+        await connection.publish("missing", b"", mandatory=True)
+
+    async def main():
+        connection = await segue.aio.connect(cluster.endpoint())
+        task = weakref.ref(asyncio.create_task(publish(connection)))
+        while task():
+            await asyncio.sleep(0)
+            gc.collect()
+        with fails_with("NO_ROUTE"):
+            await connection.close()
+
+    asyncio.run(asyncio.wait_for(main(), TIMEOUT))
 
 
 def test_publishing_survives_a_reconnect(proxy, connection, queue):

@@ -45,6 +45,8 @@ def test_types(installed, tmp_path):
     (tmp_path / "mistakes.py").write_text(
         "import segue\n"
         "connection = segue.connect(usr='me')  # type: ignore[call-arg]\n"
+        "connection.publish('q', bytearray())\n"
+        "connection.publish_confirmed('q', memoryview(b''))\n"
         "connection.publish('q', 5)  # type: ignore[arg-type]\n"
         "connection.consume('q').receive().ack()  # type: ignore[union-attr]\n"
     )

@@ -5,64 +5,13 @@ from pathlib import Path
 
 import pytest
 import segue
-from segue._core.consumers import Subscription
-from segue._core.protocol import Protocol
+from scripted_router import HEADER, ScriptedRouter
+from segue._core.calls import Call
+from segue._core.consumers import GAP, Subscription
 from segue._core.requests import REPEATABLE_OPERATIONS, is_repeatable
-from segue._values import encode_header
+from segue._core.routers import Routers
 from segue.v1 import client_pb2 as pb
 from segue.v1 import types_pb2
-
-HEADER = encode_header("", "q", False, None)
-
-
-class ScriptedRouter:
-    def __init__(self, **limits):
-        self.core = Protocol(segue.Options("router:1"))
-        self.now = 0
-        self.limits = dict(
-            heartbeat_ms=10_000, max_frame_bytes=1 << 20, max_message_bytes=1 << 19, publish_credit=1 << 20
-        ) | {"max_unconfirmed": 1000, **limits}
-        self.accept()
-
-    def accept(self):
-        self.now += 5
-        self.core.poll(self.now)
-        self.core.start([self.core.session.endpoint], None, self.now)
-        (hello,) = self.read()
-        self.hello, self.epoch, self.sequence = hello.hello, hello.link.epoch, 0
-        self.send(hello_ok=self.limits)
-
-    def read(self):
-        self.core.poll(self.now)
-        return [pb.ClientFrame.FromString(parts[0]) for parts in self.core.session.take_output(self.now)]
-
-    def send(self, *bodies, **body):
-        self.sequence += 1
-        frame = pb.RouterFrame(link={"epoch": self.epoch, "sequence": self.sequence}, **body)
-        self.core.receive([frame.SerializeToString(), *bodies], self.now)
-
-    def publish(self, count):
-        """Adds messages that cost 100 each."""
-        return [self.core.publishes.add(HEADER, bytes(36), None) for _ in range(count)]
-
-    def batches(self):
-        return [(frame.publish.first_seq, len(frame.publish.batch.sizes)) for frame in self.read()]
-
-    def confirm(self, first, last, **fields):
-        self.send(confirm={"confirmed": [{"first": first, "last": last}], **fields})
-
-    def disconnect(self):
-        self.core.lose(segue.Error(segue.ErrorCode.DISCONNECTED, "test"), self.now)
-
-    def subscribe(self, count, **options):
-        """Returns a subscription to which `count` messages have been delivered."""
-        subscription = Subscription(pb.Consume(queue="q", **options))
-        self.core.consumers.subscribe(subscription)
-        (frame,) = self.read()
-        self.send(reply={"request_id": frame.request.request_id})
-        batch = {"messages": {"headers": [{}], "sizes": [1] * count}}
-        self.send(bytes(count), deliver={"consumer": frame.request.consume.consumer, "first_tag": 1, "batch": batch})
-        return subscription
 
 
 def test_waiting_messages_share_a_batch_and_a_header():
@@ -133,6 +82,12 @@ def test_heartbeats():
     assert not router.core.session
 
 
+def test_silence_counts_only_until_the_socket_was_last_read():
+    router = ScriptedRouter()
+    router.core.poll(router.now + 300, read_at=router.now + 1)
+    assert router.core.session
+
+
 def test_settlements_are_merged_and_keep_their_order():
     router = ScriptedRouter()
     subscription, consumers = router.subscribe(3), router.core.consumers
@@ -164,6 +119,99 @@ def test_resubscribing_is_retried_while_the_node_is_down():
         (frame,) = router.read()
         router.send(reply={"request_id": frame.request.request_id, "error": error})
     assert subscription.active
+
+
+def test_an_exclusive_consumer_retries_while_its_old_session_may_exist():
+    router = ScriptedRouter()
+    subscription = router.subscribe(0, exclusive=True)
+    router.disconnect()
+    lost = router.now
+    router.accept()
+    for elapsed, ended in (6, False), (59, False), (60, True):
+        router.now = lost + elapsed
+        router.send(heartbeat={})
+        router.answer(router.read()[0], 403)
+        assert subscription.ended == ended
+
+
+def test_a_subscriber_to_an_exchange_retries_marks_one_gap_and_deletes_its_queues():
+    def attempt(queue, bind_error=None):
+        router.now += 1
+        router.answer(router.read()[-1], queue_declare_ok={"name": queue})
+        (bind,) = router.read()
+        assert bind.request.bind.queue == queue
+        router.answer(bind, bind_error)
+        (last,) = router.read()
+        assert (last.request.queue_delete.name if bind_error else last.request.consume.queue) == queue
+        router.answer(last)
+
+    router = ScriptedRouter()
+    subscription = Subscription(pb.Consume(no_ack=True), declare=pb.QueueDeclare(), bindings=[pb.Bind(exchange="e")])
+    router.core.consumers.subscribe(subscription)
+    attempt("first")
+    router.deliver(subscription, 1)
+    router.disconnect()
+    router.accept()
+    attempt("second", bind_error=404)
+    attempt("third")
+    restarted = {"cause": {"reason": types_pb2.ErrorCause.QUEUE_RESTARTED}}
+    router.send(consumer_cancelled={"consumer": subscription.number, "reason": restarted})
+    attempt("fourth")
+    router.deliver(subscription, 1)
+    assert [message.header is GAP for message in subscription.buffer] == [False, True, False]
+    router.core.consumers.cancel(subscription)
+    router.answer(router.read()[-1])
+    (delete,) = router.read()
+    assert (delete.request.queue_delete.name, subscription.ended) == ("fourth", False)
+    router.answer(delete)
+    assert subscription.ended
+
+
+def test_a_call_waits_for_the_reply_consumer_unless_it_is_forgotten():
+    router = ScriptedRouter()
+    router.disconnect()
+    kept, forgotten = Call("1", HEADER, b"kept"), Call("2", HEADER, b"forgotten")
+    router.core.calls.start(kept)
+    router.core.calls.start(forgotten)
+    router.core.calls.forget(forgotten)
+    router.accept()
+    (consume,) = router.read()
+    router.answer(consume)
+    assert router.batches() == [(1, 1)]
+    router.disconnect()
+    assert (kept.error.code, forgotten.confirmation) == (segue.ErrorCode.DISCONNECTED, None)
+
+
+def test_every_address_is_tried_in_a_stable_order_before_a_refusal_is_final():
+    def one_round(routers):
+        tried = []
+        for code in 802, 403, 802:
+            assert not routers.all_refused()
+            tried.append(routers.choose(["a", "b", "c"]))
+            routers.failed(segue.Error(code, ""), uptime=0, now=0)
+        assert routers.all_refused()
+        routers.errors.clear()
+        return tuple(tried)
+
+    assert one_round(Routers(["name"], shuffle=False)) == ("a", "b", "c")
+    assert len({one_round(Routers(["name"], shuffle=True)) for _ in range(200)}) == 6
+    routers = Routers(["name"], shuffle=True)
+    assert len({one_round(routers) for _ in range(10)}) == 1
+
+
+def test_blocking_is_reported_until_the_last_shard_or_the_session_ends_it():
+    reasons = []
+    router = ScriptedRouter(segue.Options("router:1", on_blocked=reasons.append))
+    router.send(blocked={"shards": [1, 2], "reason": "disk"})
+    router.send(unblocked={"shards": [1]})
+    router.send(blocked={"shards": [3], "reason": "disk"})
+    router.send(unblocked={"shards": [2, 3]})
+    router.send(blocked={"reason": "memory"})
+    router.disconnect()
+    assert reasons == []  # the core runs no foreign code
+    for event in router.core.events:
+        event()
+    assert reasons == ["disk", None, "memory", None]
 
 
 def test_a_malformed_frame_ends_the_connection():

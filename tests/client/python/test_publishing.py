@@ -109,6 +109,18 @@ def test_a_rejection_is_raised_once_and_never_overlooked(cluster):
         connection.publish("", b"")
 
 
+def test_publish_confirmed_is_mandatory_only_for_the_default_exchange(connection, queue):
+    connection.publish_confirmed(queue, memoryview(b"stored"))
+    connection.publish_confirmed("unbound", b"", exchange="amq.direct")
+    connection.publish_confirmed("missing", b"", mandatory=False)
+    with fails_with("NO_ROUTE"):
+        connection.publish_confirmed("missing", b"")
+    with fails_with("NO_ROUTE"):
+        connection.publish_confirmed("unbound", b"", exchange="amq.direct", mandatory=True)
+    connection.wait_for_confirms()
+    assert drain(connection, queue) == [b"stored"]
+
+
 def test_threads_share_a_connection(connection, queue):
     def publish(thread):
         for number in range(2000):
