@@ -12,6 +12,7 @@ import weakref
 from collections import deque
 from collections.abc import Callable
 from functools import partial
+from threading import get_ident
 
 import zmq
 
@@ -90,6 +91,7 @@ class Driver:
         self._iteration, self._woken_in = 0, -1
         self._local = self._host.local()
         self._tasks: weakref.WeakKeyDictionary[object, Publisher] = weakref.WeakKeyDictionary()
+        self._last_task: tuple[int, asyncio.AbstractEventLoop, Callable[[], object], Publisher] | None = None
         self._preparing: set[str] = set()
         self._session: Session | None = None
         self._transport: Transport | None = None
@@ -124,10 +126,17 @@ class Driver:
 
     def caller(self) -> Publisher:
         """Returns the record of the calling task, or else of the calling greenlet or thread."""
+        # In Python 3.11, finding the running loop takes a system call, so the last task is tried first.
+        if last := self._last_task:
+            thread, last_loop, last_task, publisher = last
+            if thread == get_ident() and (task := last_task()) and asyncio.current_task(last_loop) is task:
+                return publisher
         if (loop := asyncio._get_running_loop()) and (task := asyncio.current_task(loop)):
-            return self._tasks.get(task) or self._tasks.setdefault(task, Publisher())
+            publisher = self._tasks.get(task) or self._tasks.setdefault(task, Publisher())
+            self._last_task = (get_ident(), loop, weakref.ref(task), publisher)
+            return publisher
         try:
-            publisher: Publisher = self._local.publisher
+            publisher = self._local.publisher
         except AttributeError:
             publisher = self._local.publisher = Publisher()
         return publisher

@@ -40,7 +40,7 @@ def resolve(endpoint: str) -> list[str]:
         return [endpoint]
     hosts = []
     for family, _, _, _, address in sockets.getaddrinfo(match[1], None, type=sockets.SOCK_STREAM):
-        scope = f"%{address[-1]}" if family == sockets.AF_INET6 and address[-1] else ""
+        scope = "%" + str(address[-1]) if family == sockets.AF_INET6 and address[-1] else ""
         hosts.append(f"[{address[0]}{scope}]" if family == sockets.AF_INET6 else address[0])
     return [f"tcp://{host}:{match[2]}" for host in dict.fromkeys(hosts)]
 
