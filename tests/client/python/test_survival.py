@@ -58,12 +58,14 @@ def test_a_log_handler_may_publish_but_not_wait(proxy, queue):
         except segue.Error as error:
             outcomes.append(error.code)
 
-    may_connect = threading.Semaphore(1)
-    options = dict(max_in_flight_messages=2, token=lambda: may_connect.acquire() and "")
+    may_connect = threading.Event()
+    may_connect.set()
+    options = dict(max_in_flight_messages=2, token=lambda: may_connect.wait() and "")
     with segue.connect(proxy.endpoint, **options) as connection, log_handler(emit):
+        may_connect.clear()
         proxy.disconnect()
         eventually(lambda: len(outcomes) >= 3)
-        may_connect.release(100)
+        may_connect.set()
         connection.wait_for_confirms()
         assert outcomes == ["published", "published", segue.ErrorCode.NOT_ALLOWED]
         assert b"lost the connection" in drain(connection, queue)[0]
