@@ -60,6 +60,9 @@ groups[test]+=' python3-zmq python3-protobuf python3-pip python3-venv python3-se
 
 # All other tests.
 groups[slow]="${groups[test]} $browser python3-selenium prometheus nftables spin mypy mypy-protobuf help2man"
+groups[slow]+=' python3-eventlet' # the Python client must refuse it
+# The hosts in which the Python client's recipes run.
+groups[slow]+=' gunicorn uvicorn python3-fastapi python3-flask python3-gevent'
 # npm fetches the JavaScript clients. Debian's package would conflict with another build of Node.js.
 command -v npm >/dev/null || groups[slow]+=' npm'
 
