@@ -40,6 +40,7 @@ function(segue_tests name)
   add_executable(${target})
   foreach(pattern ${arg_SOURCES})
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${pattern})
+    list(FILTER sources EXCLUDE REGEX "/client/scenario/[^/]*$")  # a program of its own
     if(NOT sources)
       message(FATAL_ERROR "no test source matches tests/${pattern}")
     endif()

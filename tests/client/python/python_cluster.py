@@ -10,6 +10,8 @@ import time
 from cluster import SOURCE, running_cluster
 
 PACKAGE = SOURCE / "client" / "python"
+#: Timeouts with which a stalled process causes no redelivery and no failed request.
+PATIENT = {"link_heartbeat": "60s", "login": "60s", "request": "60s", "reconnect_min": "10ms", "reconnect_max": "100ms"}
 
 
 def tcp_cluster(routers=1, limits=None, **settings):
@@ -27,13 +29,13 @@ def tcp_cluster(routers=1, limits=None, **settings):
 class Proxy:
     """Forwards TCP connections to a router, one at a time."""
 
-    def __init__(self, router):
+    def __init__(self, router, address=("127.0.0.1", 0)):
         host, port = router.removeprefix("tcp://").split(":")
         self._router = (host, int(port))
-        self._listener = socket.create_server(("127.0.0.1", 0))
+        self._listener = socket.create_server(address)
         self._client = None
         self._thread = threading.Thread(target=self._run)
-        self.endpoint = "tcp://127.0.0.1:%d" % self._listener.getsockname()[1]
+        self.endpoint = "tcp://%s:%d" % self._listener.getsockname()
         self.connections = 0
         #: Discards what the router sends on the current connection.
         self.drop_replies = False

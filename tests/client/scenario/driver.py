@@ -1,0 +1,121 @@
+"""Drives the Python client for ../python/test_scenarios.py, which describes the commands."""
+
+import gc
+import os
+import select
+import sys
+import threading
+import tracemalloc
+from concurrent.futures import ThreadPoolExecutor
+
+import segue
+
+
+class Driver:
+    def __init__(self):
+        self.connection = self.consumer = None
+        self.held, self.seen = [], []
+
+    def run(self, command, *arguments):
+        try:
+            result = getattr(self, command)(*arguments)
+        except segue.Error as error:
+            return segue.ErrorCode(error.code).name
+        return "ok" if result is None else str(result)
+
+    def connect(self, routers, order):
+        seen = self.seen
+        self.connection = segue.connect(
+            routers, shuffle_routers=order == "shuffled", heartbeat=60, connect_timeout=60, timeout=60,
+            on_state=lambda state, error: seen.append(state.name.lower() + ("!" if error else "")),
+            on_attempt_failed=lambda router, error: seen.append("failed"),
+            on_blocked=lambda reason: seen.append("unblocked" if reason is None else "blocked"))
+
+    def close(self):
+        self.connection.close()
+
+    def events(self):
+        return " ".join(self.seen)
+
+    def ready(self, queue):
+        return self.connection.queue_status(queue).ready
+
+    def publish(self, queue, body):
+        self.connection.publish(queue, body)
+
+    def wait(self):
+        self.connection.wait_for_confirms(float("inf"))
+
+    def store(self, queue, body):
+        self.connection.publish_confirmed(queue, body)
+
+    def race(self, queue):
+        def publish(thread):
+            bodies = (f"{thread}.{number}" for number in range(25))
+            return [body for body in bodies if self.run("publish", queue, body) == self.run("wait") == "ok"]
+
+        with ThreadPoolExecutor(8) as pool:
+            return " ".join(sum(pool.map(publish, range(8)), []))
+
+    def call(self, queue, body, seconds):
+        return self.connection.call(queue, body, timeout=float(seconds)).body.decode()
+
+    def consume(self, queue, mode="default"):
+        options = {"prefetch": int(mode)} if mode.isdigit() else {} if mode == "default" else {mode: True}
+        self.consumer = self.connection.consume(queue, **options)
+
+    def subscribe(self, exchange, key):
+        self.consumer = self.connection.consume_exchange(exchange, key, on_gap=lambda: print("gap", end=" "))
+
+    def receive(self, seconds="inf"):
+        if not (delivery := self.consumer.receive(float(seconds))):
+            return "TIMEOUT"
+        self.held.append(delivery)
+        return delivery.body.decode() + ("*" if delivery.redelivered else "")
+
+    def ack(self):
+        while self.held:
+            self.held.pop(0).ack()
+
+    def work(self, seconds="inf"):
+        body = self.receive(seconds)
+        self.ack()
+        return body
+
+    def ended(self):
+        return "yes" if self.held[-1].session_ended else "no"
+
+    def poll(self, seconds):
+        poller = select.poll()
+        poller.register(self.consumer.fileno(), select.POLLIN)
+        return "readable" if poller.poll(1000 * float(seconds)) else "TIMEOUT"
+
+    def memory(self):
+        if not tracemalloc.is_tracing():
+            tracemalloc.start()
+        gc.collect()
+        return tracemalloc.get_traced_memory()[0]
+
+    def repeat(self, count, *command):
+        return " ".join(self.run(*command) for _ in range(int(count)))
+
+    def thread(self, *command):
+        results = []
+        thread = threading.Thread(target=lambda: results.append(self.run(*command)))
+        thread.start()
+        thread.join()
+        return results[0]
+
+    def fork(self):
+        if child := os.fork():
+            return os.waitpid(child, 0)[1]
+
+    def exit(self):
+        self.connection = self.consumer = self.held = None
+        gc.collect()
+        sys.exit()
+
+
+driver = Driver()
+for line in sys.stdin:
+    print(driver.run(*line.split()), flush=True)
