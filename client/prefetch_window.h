@@ -35,10 +35,9 @@ class PrefetchWindow {
   /// Adjusts size(). Call it soon after any activity, and at deadline().
   void update(TimePoint now);
   /// Returns the end of the current period, or nullopt while the application is idle.
-  std::optional<TimePoint> deadline() const { return period_end_; }
+  std::optional<TimePoint> deadline() const;
 
  private:
-  Duration period() const;
   void end_period();
 
   std::uint32_t size_ = 1;
@@ -47,7 +46,7 @@ class PrefetchWindow {
   std::uint64_t settled_since_update_ = 0;
   std::uint64_t settled_in_period_ = 0;
   TimePoint last_settled_{};
-  std::optional<TimePoint> period_end_;
+  std::optional<TimePoint> period_start_;
   Duration round_trip_{};
 };
 
