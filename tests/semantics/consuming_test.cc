@@ -197,8 +197,9 @@ TEST_F(Consuming, Line20RequeuedMessagesKeepTheirPosition) {
     const Delivery third = next(consumer);
     EXPECT_FALSE(first.redelivered());
     EXPECT_EQ(first.delivery_count(), 0u);
-    second.ack();
+    // Requeue first, because the credit from an earlier ack could be used for "3" at once.
     first.requeue();
+    second.ack();
     third.reject();
     // The requeued message "0" keeps its position, so it is delivered before "3".
     const Delivery again = next(consumer);
