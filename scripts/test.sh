@@ -199,7 +199,7 @@ phase_release() {
 }
 
 phase_slow() {
-  step build build release && tests_per_core=3 step 'slow tests' run_release 1000 16000 -L slow
+  step build build release && step 'slow tests' run_release 1000 16000 -L slow
 }
 
 phase_crash() {
