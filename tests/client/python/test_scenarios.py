@@ -415,7 +415,7 @@ def test_jobs_that_turn_slow_go_back_to_the_queue_in_order(start, connection, qu
         if slow_jobs == "many":
             time.sleep(0.1)
             done.append(client.do("ack")("receive"))
-        return counts(connection, queue)[1] <= (25 if slow_jobs == "many" else 2)
+        return counts(connection, queue)[1] <= (25 if slow_jobs == "many" else 1)
 
     eventually(buffer_has_shrunk)
     done += client(f"repeat {3000 - len(done)} work").split()

@@ -90,8 +90,8 @@ def test_a_shrink_releases_the_newest_messages_after_its_reply(is_stream):
     shrink = worker.qos(1, shrinks=True)
     assert len(worker.subscription.buffer) == 8
     worker.router.answer(shrink)
-    assert worker.settled() == ([] if is_stream else [(12, 18, OUTCOME_RELEASE, True)])
-    assert worker.subscription.take().tag == 11
+    assert worker.settled() == ([] if is_stream else [(11, 18, OUTCOME_RELEASE, True)])
+    assert len(worker.subscription.buffer) == (8 if is_stream else 0)
 
 
 def test_one_qos_is_in_flight_and_a_failed_one_is_repeated():

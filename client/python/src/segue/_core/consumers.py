@@ -138,11 +138,11 @@ class Subscription:
         self.buffer += messages
         self.notify()
 
-    def withdraw(self, count: float = math.inf, keep: int = 0) -> list[Message]:
-        """Removes up to `count` of the newest messages, but leaves `keep`. Returns them in their order."""
+    def withdraw(self, count: float = math.inf) -> list[Message]:
+        """Removes up to `count` of the newest messages. Returns them in their order."""
         messages: list[Message] = []
         with contextlib.suppress(IndexError):  # the application has taken the rest
-            while len(messages) < count and len(self.buffer) > keep:
+            while len(messages) < count:
                 messages.append(self.buffer.pop())
         if messages:
             self.end_position, self.next_offset = messages[-1].position, messages[-1].offset
@@ -451,7 +451,7 @@ class Consumers:
         if qos.reports_backlog and subscription.next_offset is None:
             # The broker delivers nothing while more than the limit is unsettled, so no newer message overtakes these.
             excess = subscription.unsettled - max(window.size, subscription.limit)
-            self.release_unseen(subscription.withdraw(excess, keep=1))
+            self.release_unseen(subscription.withdraw(excess))
 
 
 def _settle_frame(consumer: int, ranges: list[list[int]]) -> pb.ClientFrame:
