@@ -161,3 +161,37 @@ def test_publishing_survives_a_reconnect(proxy, connection, queue):
     asyncio.run(main())
     assert proxy.connections > 1
     assert drain(connection, queue) == [b"%d" % number for number in range(5000)]
+
+
+def test_on_gap_may_suspend_be_cancelled_and_raise(proxy):
+    async def main():
+        started, calls = asyncio.Event(), []
+
+        async def on_gap():
+            calls.append("started")
+            if not started.is_set():
+                started.set()
+                await asyncio.Event().wait()
+            raise LookupError
+
+        async with await segue.aio.connect(proxy.endpoint) as connection:
+            consumer = await connection.consume_exchange("amq.fanout", on_gap=on_gap)
+            proxy.disconnect()
+            receive = asyncio.create_task(consumer.receive())
+            await asyncio.wait_for(started.wait(), TIMEOUT)
+            receive.cancel()
+            await asyncio.wait([receive])
+            with pytest.raises(LookupError):
+                await consumer.receive(TIMEOUT)
+            assert len(calls) == 2 and not consumer.closed
+        assert consumer.closed
+
+    asyncio.run(main())
+
+
+def test_a_callback_that_cannot_be_awaited_is_refused():
+    async def on_state(state, error):
+        pass
+
+    with pytest.raises(TypeError, match="on_state .* plain function"):
+        segue.connect(on_state=on_state)

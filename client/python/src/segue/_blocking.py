@@ -47,6 +47,11 @@ class Consumer:
 
     fileno.__doc__ = aio.Consumer.fileno.__doc__
 
+    @property
+    def closed(self) -> bool:
+        """True once the consumer or its connection has been closed. receive() then returns None at once."""
+        return self._inner.closed
+
     def __iter__(self) -> Iterator[Delivery]:
         return iter(self.receive, None)
 

@@ -50,7 +50,7 @@ class Delivery:
 
     @property
     def session_ended(self) -> bool:
-        """True after a reconnect or close. Settling then has no effect, and another worker may have the message."""
+        """True once the connection is lost or closed. Settling then has no effect, and the message is requeued."""
         return self._message.session.ended or self._driver.is_inherited
 
     def ack(self) -> None:

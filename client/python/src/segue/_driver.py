@@ -47,7 +47,7 @@ _pid = os.getpid()
 os.register_at_fork(after_in_child=_update_pid)
 
 
-def run_callback(callback: Callable[[], object]) -> None:
+def _run_callback(callback: Callable[[], object]) -> None:
     try:
         callback()
     except Exception:
@@ -75,6 +75,7 @@ class Driver:
     def __init__(self, options: Options, uses_asyncio: bool) -> None:
         self._host = detect_host()
         self._waiter: type[ThreadWaiter] | type[TaskWaiter] = TaskWaiter if uses_asyncio else self._host.waiter
+        self.uses_asyncio = uses_asyncio
         self.options = options
         self.core = Protocol(options)
         self.stopped = False
@@ -224,7 +225,7 @@ class Driver:
         while _pid == self._pid and (events or not self._events_ended):
             if events:
                 try:
-                    run_callback(events.popleft())
+                    _run_callback(events.popleft())
                 except BaseException:  # such as SystemExit, which ends this thread
                     self._host.start("segue-events", self._run_events)
                     raise

@@ -1,6 +1,7 @@
 """The settings of a connection."""
 
 import enum
+import inspect
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass, field
@@ -81,6 +82,9 @@ class Options:
             raise ValueError(f"producer_id has {len(self.producer_id)} bytes; it must have 1 to 64")
         if self.client_key_file and not self.router_key_file:
             raise ValueError("client_key_file requires router_key_file")
+        for name in ("token", "on_state", "on_attempt_failed", "on_blocked"):
+            if inspect.iscoroutinefunction(getattr(self, name)):
+                raise TypeError(f"{name} runs on a background thread, so it must be a plain function, not `async def`")
         if not 0.1 <= self.heartbeat <= 600:
             raise ValueError(f"heartbeat is {self.heartbeat}; it must be from 0.1 to 600 seconds")
         for name in ("first_seq", "max_in_flight_messages", "max_in_flight_bytes", "max_batch_messages"):

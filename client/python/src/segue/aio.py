@@ -1,7 +1,9 @@
 """The asyncio interface. The blocking interface runs these same coroutines, without an event loop."""
 
+import asyncio
 import contextlib
 import dataclasses
+import inspect
 import itertools
 import math
 import time
@@ -15,7 +17,7 @@ from ._core.rejections import Confirmation, Publisher, Wait
 from ._core.requests import Request
 from ._core.window import Window
 from ._delivery import Delivery
-from ._driver import Driver, run_callback
+from ._driver import Driver
 from ._errors import Error, ErrorCode
 from ._hosts import Flag
 from ._options import Options, with_arguments_of
@@ -372,9 +374,11 @@ class Connection:
         """Subscribes to the messages of an exchange that match `keys` or `arguments`, like a ZeroMQ SUB socket.
 
         Each session gets a temporary queue with `queue_arguments`, and its deliveries need no acknowledgement. Messages
-        are missed during a reconnect. receive() then calls the plain function `on_gap`, between the messages from
-        before and after, or else logs a warning. Raises NOT_FOUND if the exchange does not exist. If it is missing
-        after a reconnect, the client keeps trying.
+        are missed during a reconnect. receive() then calls `on_gap`, between the messages from before and after, and
+        passes on its exception. With asyncio, it may be a coroutine function. Without `on_gap`, a warning is logged.
+
+        The default key suits topic and fanout exchanges. Raises NOT_FOUND if the exchange does not exist. If it is
+        missing after a reconnect, the client keeps trying.
         """
         keys, table = [keys] if isinstance(keys, str) else keys, encode_table(arguments)
         if not keys:
@@ -534,6 +538,11 @@ class Consumer:
         self._ready: Flag | None = None
         self._empty_version = -1  # the last version of the buffer that the window knows was found empty
 
+    @property
+    def closed(self) -> bool:
+        """True once the consumer or its connection has been closed. receive() then returns None at once."""
+        return self._subscription.stopped
+
     async def receive(self, timeout: float = math.inf) -> Delivery | None:
         """Returns the next delivery, or None after `timeout` seconds or once the consumer is closed.
 
@@ -551,11 +560,20 @@ class Consumer:
                 return None
             if message.header is not GAP:
                 return Delivery(driver, message)
-            if self._on_gap:
-                run_callback(self._on_gap)
-            else:
-                exchange = self._subscription.bindings[0].exchange
-                log.warning("the subscriber to exchange '%s' has resubscribed, and may have missed messages", exchange)
+            await self._report_gap(message)
+
+    async def _report_gap(self, gap: Message) -> None:
+        if not self._on_gap:
+            exchange = self._subscription.bindings[0].exchange
+            log.warning("the subscriber to exchange '%s' has resubscribed, and may have missed messages", exchange)
+        elif inspect.isawaitable(result := self._on_gap()):
+            if not self._driver.uses_asyncio:
+                raise TypeError("on_gap is a coroutine function, which only segue.aio can run; pass a plain function")
+            try:
+                await result
+            except asyncio.CancelledError:
+                self._subscription.buffer.appendleft(gap)  # the next receive() starts on_gap again
+                raise
 
     def _take(self) -> Message | bool:
         """Returns a message, or True if the consumer is closed, or False if the caller has to wait."""
@@ -584,7 +602,8 @@ class Consumer:
     def fileno(self) -> int:
         """Returns a descriptor for poll(), zmq.Poller or an event loop. Do not read or close it.
 
-        It becomes readable when receive() would not wait, and stays so until receive(0) has found nothing.
+        It becomes readable when receive() would not wait, and stays so until receive(0) has found nothing. Once the
+        consumer is `closed`, it is always readable.
         """
         self._driver.check_process()
         if not self._ready:
