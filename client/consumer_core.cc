@@ -101,11 +101,11 @@ Deliveries ConsumerCore::pop(std::size_t max) {
   if (const auto offset = front.frame->offset(front.next - 1); offset && !options_.no_ack)
     next_offset_ = *offset + 1;
   buffered_messages_ -= count;
+  if (window_) window_->on_taken({front.frame->tag(first), front.frame->tag(front.next - 1)});
   if (front.next == front.end) {
     buffered_bytes_ -= front.frame->body_bytes();
     buffer_.pop_front();
   }
-  if (window_) window_->on_taken(count);
   note_taken();
   return taken;
 }
@@ -131,14 +131,14 @@ void ConsumerCore::clear_buffer() {
 std::optional<ConsumerCore::Window> ConsumerCore::update_window(TimePoint now) {
   const std::lock_guard lock(mutex_);
   if (!window_) return std::nullopt;
-  window_->update(now);
+  window_->update(now, buffered_messages_);
   return Window{window_->size(), window_->deadline()};
 }
 
 void ConsumerCore::on_window_applied(std::uint32_t size, Duration round_trip) {
   std::unique_lock lock(mutex_);
   if (!window_) return;
-  window_->set_round_trip(round_trip);
+  window_->on_applied(size, round_trip);
   const std::uint64_t limit = std::max(size, window_->size());
   const std::uint64_t kept = limit - std::min(limit, window_->held());
   // A stream does not deliver a released message again.
@@ -173,7 +173,7 @@ void ConsumerCore::settle(std::uint64_t session, const SettledRange& range) {
 
 void ConsumerCore::note_settled(const SettledRange& range) {
   if (window_ && range.outcome != v1::OUTCOME_EXTEND)
-    window_->on_settled(range.last - range.first + 1);
+    window_->on_settled({range.first, range.last});
 }
 
 void ConsumerCore::release_buffered(std::size_t kept) {
@@ -303,12 +303,9 @@ segue::Status ConsumerCore::deliver(DeliveredFramePtr frame) {
   unreported_bytes_ += frame->body_bytes();
   const std::uint32_t count = frame->count();
   buffer_.push_back({std::move(frame), 0, count});
-  if (buffered_bytes_ <= kBufferBytes) {
-    received_due_ = last_tag_;
-    mark_dirty(lock, false);
-  } else {
-    lock.unlock();
-  }
+  if (window_) window_->on_delivered(buffered_messages_);
+  if (buffered_bytes_ <= kBufferBytes) received_due_ = last_tag_;
+  mark_dirty(lock, false);
   notify_ready();
   return segue::Status::ok();
 }

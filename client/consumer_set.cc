@@ -296,7 +296,8 @@ void ConsumerSet::on_resize_reply(std::uint64_t number, std::uint32_t size, Time
   Subscription& subscription = at->second;
   subscription.is_resizing = false;
   if (!succeeded) {
-    subscription.sent_prefetch = 0;  // unknown, so the timer sends the window again
+    // The broker's limit is now unknown, so the timer sends the window again, as if it had shrunk.
+    subscription.sent_prefetch = PrefetchWindow::kMaxSize + 1;
     return set_timer(number, now_ + kResubscribeBackoff);
   }
   subscription.sent_prefetch = size;

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "common/base/clock.h"
+#include "common/base/range_set.h"
 
 namespace segue::client {
 
@@ -20,28 +21,32 @@ class PrefetchWindow {
   /// Returns the limit on unsettled deliveries, which is from 1 to kMaxSize.
   std::uint32_t size() const { return size_; }
   /// Returns the number of deliveries that the application has taken and not settled.
-  std::uint64_t held() const { return held_; }
+  std::uint64_t held() const { return held_.count(); }
   /// Returns true if the application waits for a message that only a larger window can admit.
-  bool is_too_small() const { return waiting_ && held_ >= size_ && size_ < kMaxSize; }
+  bool is_too_small() const { return waiting_ && held() >= size_ && size_ < kMaxSize; }
 
   // The next three functions record the application's activity. It takes effect in update().
-  void on_taken(std::uint64_t count);
-  void on_settled(std::uint64_t count);
+  void on_taken(NumberRange tags);
+  void on_settled(NumberRange tags) { settled_since_update_ += held_.remove(tags); }
   /// Records that the application has asked for a message while none was buffered.
   void on_waiting() { waiting_ = true; }
 
-  /// Lengthens the periods, because a slow link would otherwise look like a slow application.
-  void set_round_trip(Duration round_trip) { round_trip_ = round_trip; }
+  /// Records a delivery, after which `buffered` messages wait for the application.
+  void on_delivered(std::uint64_t buffered);
+  /// Records that the broker has applied the limit `size`. The round trip lengthens the periods,
+  /// because a slow link would otherwise look like a slow application.
+  void on_applied(std::uint32_t size, Duration round_trip);
   /// Adjusts size(). Call it soon after any activity, and at deadline().
-  void update(TimePoint now);
+  void update(TimePoint now, std::uint64_t buffered);
   /// Returns the end of the current period, or nullopt while the application is idle.
   std::optional<TimePoint> deadline() const;
 
  private:
-  void end_period();
+  void end_period(TimePoint now, std::uint64_t buffered);
 
   std::uint32_t size_ = 1;
-  std::uint64_t held_ = 0;
+  std::uint32_t admitted_ = 1;  // the largest limit under which the next delivery may be sent
+  RangeSet held_;               // delivery tags
   bool waiting_ = false;
   std::uint64_t settled_since_update_ = 0;
   std::uint64_t settled_in_period_ = 0;

@@ -347,13 +347,21 @@ TEST_F(Consuming, ReleasesItsBufferWhenJobsTurnSlow) {
     EXPECT_FALSE(consumer.next({}));
     ASSERT_TRUE(one_.wait_until([&] { return prefetch() == tag + 1; }));
   }
-  one_.deliver(1, 5, {"slow", "waits", "waits"});
+  one_.deliver(1, 5, {"slow"});
   const Result<Delivery> slow = consumer.next(kLong);
+  // Delay the reply to the smaller limit, because it must follow the deliveries under the old one.
+  one_.edit([](auto& behaviour) { behaviour.answer_requests = false; });
   for (const Delivery& delivery : held) delivery.ack();
-  ASSERT_TRUE(one_.wait_until([&] { return prefetch() == 1 && consumer.buffered() == 0; }));
+  ASSERT_TRUE(one_.wait_until([&] { return prefetch() == 1; }));
+  one_.deliver(1, 6, {"waits", "waits"});
+  v1::RouterFrame applied;
+  applied.mutable_reply()->set_request_id(one_.requests().back().request_id());
+  one_.edit([](auto& behaviour) { behaviour.answer_requests = true; });
+  one_.send(applied);
   EXPECT_TRUE(one_.requests().back().qos().reports_backlog());
   ASSERT_TRUE(one_.wait_until([&] { return settled().back() == "requeue 6-7"; }));
   EXPECT_TRUE(one_.settles().back().settled(0).unseen());
+  EXPECT_EQ(consumer.buffered(), 0u);
 }
 
 TEST_F(Consuming, ItsDescriptorIsReadableUntilACallFindsNothing) {

@@ -11,13 +11,18 @@ using namespace std::chrono_literals;
 
 class PrefetchWindowTest : public ::testing::Test {
  protected:
-  void pass(Duration time) { window_.update(now_ += time); }
+  void pass(Duration time, std::uint64_t buffered = 0) { window_.update(now_ += time, buffered); }
+  NumberRange take() {
+    ++tag_;
+    window_.on_taken({tag_, tag_});
+    return {tag_, tag_};
+  }
   /// Runs `jobs` jobs, one after the other.
   void work(int jobs, Duration each) {
     for (int i = 0; i < jobs; ++i) {
-      window_.on_taken(1);
+      const NumberRange tag = take();
       pass(each);
-      window_.on_settled(1);
+      window_.on_settled(tag);
       window_.on_waiting();
       pass({});
     }
@@ -25,6 +30,7 @@ class PrefetchWindowTest : public ::testing::Test {
 
   PrefetchWindow window_;
   TimePoint now_{};
+  std::uint64_t tag_ = 0;
 };
 
 TEST_F(PrefetchWindowTest, HoldsAboutASecondOfWork) {
@@ -50,7 +56,7 @@ TEST_F(PrefetchWindowTest, ReturnsToOneMessageWhileTheQueueIsEmpty) {
 
 TEST_F(PrefetchWindowTest, GrowsForAnApplicationThatWaitsWithItsWholeWindow) {
   for (std::uint32_t held = 1; held < 600; ++held) {
-    window_.on_taken(1);
+    take();
     pass(10s);
     EXPECT_EQ(window_.size(), std::min(held, PrefetchWindow::kMaxSize));
     window_.on_waiting();
@@ -60,12 +66,37 @@ TEST_F(PrefetchWindowTest, GrowsForAnApplicationThatWaitsWithItsWholeWindow) {
 }
 
 TEST_F(PrefetchWindowTest, GrowsOnALinkWhoseRoundTripExceedsASecond) {
-  window_.set_round_trip(3s);
+  window_.on_applied(1, 3s);
   for (int round = 0; round < 20; ++round) {
     pass(3s);
     work(static_cast<int>(window_.size()), 1us);
   }
   EXPECT_EQ(window_.size(), PrefetchWindow::kMaxSize);
+}
+
+TEST_F(PrefetchWindowTest, GrowsForAnApplicationThatDrainsItsBufferEveryFewSeconds) {
+  for (int round = 0; round < 10; ++round) {
+    work(static_cast<int>(window_.size()), 1us);
+    for (int second = 0; second < 3; ++second) pass(1s, /*buffered=*/window_.size());
+  }
+  EXPECT_EQ(window_.size(), PrefetchWindow::kMaxSize);
+  take();  // a slow job
+  pass(1s, /*buffered=*/499);
+  EXPECT_EQ(window_.size(), 1u);
+}
+
+TEST_F(PrefetchWindowTest, ForgetsTheDeliveriesThatTheBrokerHasTakenBack) {
+  for (int i = 0; i < 20; ++i) {
+    window_.on_delivered(1);
+    take();
+    window_.on_waiting();
+    pass(1s);
+  }
+  EXPECT_EQ(window_.size(), 21u);
+  window_.on_delivered(20);
+  EXPECT_EQ(window_.size(), 2u);
+  window_.on_settled({1, 19});  // too late
+  EXPECT_EQ(window_.held(), 1u);
 }
 
 }  // namespace

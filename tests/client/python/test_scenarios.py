@@ -422,6 +422,19 @@ def test_jobs_that_turn_slow_go_back_to_the_queue_in_order(start, connection, qu
     assert done == numbers(3000)  # and none is flagged as redelivered
 
 
+def test_deliveries_that_were_left_to_the_timeout_do_not_keep_the_window_large(start, cluster, connection, name):
+    dead = connection.declare_queue(f"{name}.dead").name
+    arguments = {"x-delivery-limit": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
+    connection.declare_queue(name, arguments=arguments | {"x-consumer-timeout": 500})
+    fill(connection, name, 20)
+    client = start().do(f"consume {name}")
+    eventually(lambda: client("repeat 20 receive 0.05") and connection.queue_status(dead).ready == 20)
+    connection.declare_queue(name, update=True, arguments=arguments | {"x-consumer-timeout": 600_000})
+    client("repeat 20 receive 0")
+    fill(connection, name, 20)
+    eventually(lambda: windows(cluster, name)[0] <= 2 and counts(connection, name)[1] <= 2)
+
+
 def test_an_explicit_prefetch_never_changes(start, connection, queue):
     fill(connection, queue, 20)
     client = start().do(f"consume {queue} 10")

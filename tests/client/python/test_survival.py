@@ -18,6 +18,7 @@ import zmq
 from cluster import BIN, TIMEOUT, eventually, running_cluster
 from python_checks import drain, fails_with, fill
 from python_cluster import tcp_cluster
+from scripted_router import ScriptedRouter
 from segue.v1 import client_pb2 as pb
 
 
@@ -122,24 +123,30 @@ def test_a_name_lookup_that_hangs_costs_one_attempt(cluster, monkeypatch):
         release.set()
 
 
-def test_a_finalizer_may_use_the_connection_wherever_it_runs(connection, queue):
+@pytest.mark.parametrize("threshold", [1, 2, 3])
+def test_a_finalizer_may_publish_wherever_it_runs(threshold):
+    router = ScriptedRouter(segue.Options("router:1", max_in_flight_messages=1 << 30))
+    published, renewals = [], iter(range(3000))
+
     class Garbage:
         def __init__(self):
             self.cycle = self
 
         def __del__(self):
-            connection.publish(queue, b"")
+            if next(renewals, None) is not None:
+                published.extend(router.publish(1))
+                Garbage()
 
     thresholds = gc.get_threshold()
-    gc.set_threshold(3)
+    gc.set_threshold(threshold)
     try:
         for _ in range(300):
             Garbage()
-            connection.publish(queue, b"")
+            published.extend(router.publish(1))
     finally:
         gc.set_threshold(*thresholds)
-        gc.collect()
-    eventually(lambda: connection.queue_status(queue).ready == 600)
+        renewals = iter(())
+    assert sorted(message.seq for message in published) == list(range(1, len(published) + 1))
 
 
 def interrupted(point, function, *arguments):

@@ -137,3 +137,32 @@ def test_an_empty_buffer_that_has_since_had_a_delivery_does_not_enlarge_the_wind
     assert subscription.window.size == 1
     router.core.consumers.on_empty(subscription, subscription.version)
     assert subscription.window.size == 2
+
+
+def test_a_worker_that_drains_its_buffer_every_few_seconds_gets_a_larger_window():
+    router = ScriptedRouter(heartbeat_ms=600_000)
+    subscription, tag = router.subscribe(0, Window()), 1
+    for _ in range(10):
+        router.deliver(subscription, subscription.limit - len(subscription.buffer), tag)
+        tag += len(subscription.buffer)
+        for _ in range(3):
+            router.now += 1
+            for frame in router.read():
+                if frame.HasField("request"):
+                    router.answer(frame)
+        while message := subscription.take():
+            router.core.consumers.settle(message, OUTCOME_ACK)
+    assert subscription.limit >= 16
+
+
+def test_a_stream_resumes_after_the_last_message_that_was_handed_out():
+    router = ScriptedRouter()
+    subscription = router.subscribe(0)
+    router.deliver(subscription, 3, offsets=[5, 6, 7])
+    assert subscription.take().offset == 5
+    # The application can run, and discard the buffer, while the I/O thread is ending the session.
+    router.core.session.ended = True
+    assert subscription.take() is None
+    router.disconnect()
+    router.accept()
+    assert router.read()[0].request.consume.arguments["x-stream-offset"].int_value == 6

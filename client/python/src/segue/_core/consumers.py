@@ -1,7 +1,7 @@
 import contextlib
 import itertools
 import math
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
@@ -89,14 +89,18 @@ class Subscription:
     end_position: int = 0
     #: Increases after each change of the buffer by the I/O thread.
     version: int = 0
-    #: The number of this session's deliveries that are buffered or held by the application.
-    unsettled: int = 0
+    #: With a window, the tags of this session's deliveries that are buffered or held by the application, in order.
+    unsettled: OrderedDict[int, None] = field(default_factory=OrderedDict)
+    #: True if the application's last attempt to take a message found none.
+    found_empty: bool = False
     unreported_tag: int = 0
-    #: In a stream, the offset that follows the buffer.
+    #: In a stream, the offset of the first message that a reconnect must deliver again.
     next_offset: int | None = None
     #: The prefetch that the router has accepted, and the earliest time for the next automatic Qos.
     limit: int = 1
     qos_at: float = 0
+    #: The largest prefetch under which the next delivery may have been sent.
+    admitted: int = 1
     retry_at: float = 0
     #: Until this time, an earlier session may still hold the queue for this consumer.
     locked_until: float = -math.inf
@@ -110,7 +114,7 @@ class Subscription:
 
     @property
     def held(self) -> int:
-        return self.unsettled - len(self.buffer)
+        return max(len(self.unsettled) - len(self.buffer), 0)
 
     def take(self) -> Message | None:
         """Any thread. Removes the oldest message from the buffer."""
@@ -118,8 +122,12 @@ class Subscription:
             try:
                 message = self.buffer.popleft()
             except IndexError:
+                self.found_empty = True
                 return None
             if not (message.tag and message.session.ended):
+                self.found_empty = False
+                if message.tag and message.offset is not None:
+                    self.next_offset = message.offset + 1
                 return message
 
     def has_room(self) -> bool:
@@ -145,7 +153,7 @@ class Subscription:
             while len(messages) < count:
                 messages.append(self.buffer.pop())
         if messages:
-            self.end_position, self.next_offset = messages[-1].position, messages[-1].offset
+            self.end_position = messages[-1].position
         return messages[::-1]
 
     def notify(self) -> None:
@@ -294,11 +302,12 @@ class Consumers:
         if subscription := self._subscribed.get(deliver.consumer):
             first_tag = 0 if subscription.consume.no_ack else deliver.first_tag
             messages = unpack(session, deliver.consumer, first_tag, deliver.batch, bodies)
-            if messages[-1].offset is not None:
+            if subscription.next_offset is None:
+                subscription.next_offset = messages[0].offset
+            if not first_tag and messages[-1].offset is not None:  # with no_ack, the buffer outlasts a reconnect
                 subscription.next_offset = messages[-1].offset + 1
             if subscription.window:
-                subscription.window.waiting = False
-            subscription.unsettled += len(messages)
+                self._add_unsettled(subscription, subscription.window, range(first_tag, first_tag + len(messages)))
             subscription.unreported_tag = deliver.first_tag + len(messages) - 1
             subscription.put(messages)
             self.report_received(subscription)
@@ -312,9 +321,9 @@ class Consumers:
 
     def _count(self, message: Message, unseen: bool) -> None:
         message.settled = True
-        if subscription := self._subscribed.get(message.consumer):
-            subscription.unsettled -= 1
-            if subscription.window and not unseen:
+        if (subscription := self._subscribed.get(message.consumer)) and subscription.window:
+            subscription.unsettled.pop(message.tag, None)
+            if not unseen:
                 subscription.window.on_settled(self.now)
                 self._adapting.add(subscription)
 
@@ -323,10 +332,10 @@ class Consumers:
     def _start(self, subscription: Subscription) -> None:
         subscription.number = subscription.consume.consumer = next(self._numbers)
         self._subscribed[subscription.number] = subscription
-        subscription.unsettled = 0
+        subscription.unsettled.clear()
         if subscription.window:
             subscription.window, subscription.qos_at = Window(), 0
-            subscription.limit = subscription.consume.prefetch_count = subscription.window.size
+            subscription.limit = subscription.admitted = subscription.consume.prefetch_count = subscription.window.size
         if subscription.next_offset is not None:
             subscription.consume.arguments["x-stream-offset"].int_value = subscription.next_offset
         steps = [pb.Request(consume=subscription.consume)]
@@ -418,13 +427,23 @@ class Consumers:
 
     # The default prefetch
 
+    def _add_unsettled(self, subscription: Subscription, window: Window, tags: range) -> None:
+        window.waiting = False
+        subscription.unsettled.update(dict.fromkeys(tags))
+        # The broker exceeds the limit only if it has taken deliveries back, as the consumer timeout does. Those would
+        # otherwise count as held, and enlarge the window, for the rest of the session.
+        while len(subscription.unsettled) > subscription.admitted:
+            subscription.unsettled.popitem(last=False)
+            window.size = max(window.size - 1, 1)
+            self._adapting.add(subscription)
+
     def _adapt(self, subscription: Subscription) -> float:
         """Sends the window's size if it has changed. Returns the time of the next call."""
         window, deadline = subscription.window, math.inf
         if window and subscription.active and not subscription.closing:
-            window.advance(subscription.held, self.now)
+            window.advance(subscription.held, self.now, len(subscription.buffer) if subscription.found_empty else 0)
             if window.size != subscription.limit and self.now >= subscription.qos_at:
-                subscription.qos_at = math.inf
+                subscription.qos_at, subscription.admitted = math.inf, max(subscription.admitted, window.size)
                 qos = pb.Qos(
                     consumer=subscription.number,
                     prefetch_count=window.size,
@@ -446,11 +465,12 @@ class Consumers:
             subscription.limit, subscription.qos_at = MAX_WINDOW + 1, self.now + _RETRY_BACKOFF
             return
         qos = request.frame.request.qos
-        subscription.limit, subscription.qos_at = qos.prefetch_count, 0
+        subscription.limit = subscription.admitted = qos.prefetch_count
+        subscription.qos_at = 0
         window.on_round_trip(self.now - sent)
         if qos.reports_backlog and subscription.next_offset is None:
             # The broker delivers nothing while more than the limit is unsettled, so no newer message overtakes these.
-            excess = subscription.unsettled - max(window.size, subscription.limit)
+            excess = len(subscription.unsettled) - max(window.size, subscription.limit)
             self.release_unseen(subscription.withdraw(excess))
 
 

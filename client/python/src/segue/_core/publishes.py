@@ -58,8 +58,8 @@ class Publishes:
         Without a `publisher`, a rejection is reported only through the result.
         """
         message = Confirmation(header, body, publisher)
-        size, added, new = len(header) + len(body), self._added, (message,)
-        # This block calls nothing and allocates no container, so no signal handler or finalizer runs under the lock.
+        size, added, new = len(header) + len(body), self._added, iter((message,))
+        # This block calls nothing and allocates no container or iterator, so no signal handler or finalizer runs in it.
         with self._lock:
             last = added[-1]
             if last.seq >= self._seq_limit or last._total >= self._bytes_limit or self._sealed:

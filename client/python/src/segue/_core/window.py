@@ -46,12 +46,20 @@ class Window:
             if self._period_start == math.inf:
                 self._period_start = self._last_use = now
 
-    def advance(self, held: int, now: float) -> None:
-        """Ends the period if it is over, which may shrink the window."""
+    def advance(self, held: int, now: float, arrived: int = 0) -> None:
+        """Ends the period if it is over, which may shrink the window.
+
+        `arrived` is the number of buffered messages if the application's last receive has found none, or else 0.
+        """
         if now < self.deadline:
             return
         floor = max(1, held + self.waiting)
-        if now >= self._last_use + self._period:
+        if arrived and not held:
+            # The application drains its buffer and then leaves for a while, so the window is what limits its rate.
+            if self._settlements and arrived >= self.size:
+                self.size = min(2 * self.size, MAX_WINDOW)
+            self._last_use = now
+        elif now >= self._last_use + self._period:
             self.size = min(self.size, floor)
         elif (target := max(floor, self._settlements)) < 0.75 * self.size:
             self.size = target
