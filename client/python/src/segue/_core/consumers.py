@@ -144,7 +144,8 @@ class Subscription:
             position += len(message.body) + MESSAGE_COST
         self.end_position = position
         self.buffer += messages
-        self.notify()
+        # The application may already have taken them. It must still look again, so that the window sees it waiting.
+        self.notify(is_ready=True)
 
     def withdraw(self, count: float = math.inf) -> list[Message]:
         """Removes up to `count` of the newest messages. Returns them in their order."""
@@ -156,10 +157,10 @@ class Subscription:
             self.end_position = messages[-1].position
         return messages[::-1]
 
-    def notify(self) -> None:
+    def notify(self, is_ready: bool = False) -> None:
         self.version += 1
         self.changed.fire()
-        if self.on_ready and self.is_ready:
+        if self.on_ready and (is_ready or self.is_ready):
             self.on_ready()
 
 
