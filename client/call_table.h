@@ -30,11 +30,11 @@ class CallTable {
   CallTable(PublishWindow& window, const ConsumerSet& consumers)
       : window_(window), consumers_(consumers) {}
 
-  /// Sets the consumer of kReplyQueue.
+  /// Starts accepting calls. `replies` is the consumer through which their replies arrive.
   void open(std::shared_ptr<ConsumerCore> replies) { replies_ = std::move(replies); }
   /// Fails all calls with `reason`, and forgets the consumer.
   void close(const Error& reason);
-  /// Requires open().
+  /// Queues a call, whose request a later poll() publishes. Requires that open() was called.
   void add(Call call);
   /// Takes the replies that have arrived, and publishes or expires the other calls.
   void poll(TimePoint now);
@@ -45,7 +45,8 @@ class CallTable {
  private:
   void take_replies();
   void publish_waiting();
-  /// Ignores an unknown id, which belongs to a duplicate or late reply.
+  /// Passes `result` to the caller and removes the call. Ignores an unknown id, which belongs to a
+  /// duplicate or late reply.
   void complete(std::uint64_t id, Result<Delivery> result);
 
   PublishWindow& window_;

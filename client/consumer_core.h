@@ -80,7 +80,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   // ---- I/O thread
 
-  /// Returns the number by which the router knows the consumer.
+  /// Returns the consumer number that identifies this subscription in frames. It changes when a
+  /// failed subscription is retried.
   std::uint64_t number() const { return number_; }
   /// Starts a subscription under `number`, whose delivery tags begin at 1. `session` is 0 while
   /// there is none.

@@ -52,7 +52,8 @@ class PublishWindow {
   Result<std::uint64_t> publish(Message&& message, OnSettled on_settled, bool may_wait);
 
   Status wait_for_confirms(std::chrono::milliseconds timeout);
-  /// Waits like wait_for_confirms(), but returns only a rejection that nobody has seen.
+  /// Waits up to `timeout` for the outstanding confirms. Returns an error only if a message was
+  /// rejected, and no wait, callback or confirm handler has reported that to the application.
   Status wait_before_close(std::chrono::milliseconds timeout);
   void set_on_confirm(std::function<void(const ConfirmEvent&)> handler);
   void set_on_return(std::function<void(const ReturnedMessage&)> handler);

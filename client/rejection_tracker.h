@@ -15,10 +15,12 @@ namespace segue::client {
 /// Not thread-safe. on_publish(), begin_wait() and end_wait() refer to the calling thread.
 class RejectionTracker {
  public:
-  /// Requires that sequence numbers are consecutive, and that each is confirmed or rejected once.
+  /// Records that the calling thread has published `seq`. Requires that sequence numbers are
+  /// consecutive, and that each is confirmed or rejected once.
   void on_publish(std::uint64_t seq);
   void on_confirmed(const SeqRange& seqs) { settle(seqs, nullptr, true); }
-  /// `is_seen` means that the messages have callbacks, so that other threads need not be told.
+  /// Stores the rejection for the threads that published the messages. `is_seen` means that
+  /// callbacks report it to the application, so that other threads need not.
   void on_rejected(const Rejection& rejection, bool is_seen) {
     settle(rejection.seqs, &rejection.error, is_seen);
   }
@@ -27,13 +29,14 @@ class RejectionTracker {
   /// Ends a wait, and returns the rejection that it must report. That is the caller's own, or else
   /// one that nobody has seen or is about to see. Reports nothing unless the wait `is_complete`.
   std::optional<Error> end_wait(bool is_complete);
-  /// Returns a rejection that nobody has seen.
+  /// Returns a rejection that has not been reported to any thread or callback.
   std::optional<Error> unseen() const;
 
  private:
   /// Identifies a thread, and expires when it ends. Unlike a thread id, it is never reused.
   using Thread = std::weak_ptr<const void>;
-  /// Consecutive messages of one thread.
+  /// A range of sequence numbers that one thread has published. A rejection is traced to its
+  /// publisher through these ranges.
   struct Run {
     Thread thread;
     std::uint64_t last_seq;
@@ -44,7 +47,7 @@ class RejectionTracker {
     bool is_seen = false;  // by a callback, or by another thread than the publisher
   };
 
-  /// `error` is null for a confirm.
+  /// Removes `seqs` from the runs, and stores `error` for their threads. It is null for a confirm.
   void settle(const SeqRange& seqs, const Error* error, bool is_seen);
   void remember(const Thread& thread, const Error& error, bool is_seen);
   /// Marks the unseen rejections of threads that are not waiting as seen, and returns one of them.
