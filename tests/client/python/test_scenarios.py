@@ -311,6 +311,16 @@ def test_a_subscriber_survives_a_restart_and_waits_for_its_exchange(start):
         assert client("receive") == "after"
 
 
+def test_a_subscriber_is_told_of_a_gap_when_only_its_node_restarts(start):
+    with tcp_cluster(timeouts=PATIENT) as own, segue.connect(own.endpoint()) as connection:
+        client = start(own.endpoint()).do("subscribe amq.fanout #")
+        own.kill("n1")
+        own.start("n1")
+        await_gap(client)
+        connection.publish_confirmed("", "after", exchange="amq.fanout")
+        assert client("receive") == "after"
+
+
 def test_connection_events_are_reported(start, link):
     client = start(link.endpoint)
     with link.outage(client):
