@@ -125,7 +125,16 @@ class MemoryDisk {
     inode.unsynced.push_back({0, {}, size});
   }
   static void sync(Inode& inode) {
-    inode.synced = inode.now;
+    // Copy only the changed ranges, because a large WAL file is synced after every small write.
+    std::uint64_t kept = inode.synced.size();
+    for (const Change& change : inode.unsynced) kept = std::min(kept, change.size.value_or(kept));
+    inode.synced.resize(kept);
+    inode.synced.append(inode.now, kept);
+    for (const Change& change : inode.unsynced) {
+      if (change.offset >= kept) continue;
+      put(inode.synced, change.offset,
+          std::string_view(inode.now).substr(change.offset, change.data.size()));
+    }
     inode.unsynced.clear();
   }
 
