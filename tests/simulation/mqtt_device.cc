@@ -1,5 +1,4 @@
 #include "tests/simulation/mqtt_device.h"
-#include "tests/fakes/output_bytes.h"
 
 #include <fmt/format.h>
 
@@ -34,63 +33,6 @@ std::uint16_t read_mqtt_number(std::string_view bytes) {
 
 }  // namespace
 
-/// A TCP connection. Bytes in flight can outlive it, and arrive after those of a newer one.
-class MqttDevice::Connection final : public tcp::Socket,
-                                     public std::enable_shared_from_this<Connection> {
- public:
-  using Type = tcp::SocketEvent::Type;
-
-  Connection(World& world, Host& device, SimulatedRouter& router)
-      : world_(world), device_(device), router_(router) {}
-
-  void to_router(Type type, std::string text = {}) {
-    const Duration delay = world_.one_in(200) ? world_.up_to(1s) : world_.up_to(3ms);
-    sent_until_ = std::max(sent_until_, world_.now() + delay);
-    world_.at(sent_until_, [this, self = shared_from_this(), type, bytes = std::move(text)] {
-      if (is_broken() || std::exchange(has_ended_, has_ended_ || type == Type::kClosed)) return;
-      tcp::SocketEvent event{type, id_, bytes};
-      if (type == Type::kOpened) event.socket = self;
-      event.protocol = "mqtt";
-      router_.post(std::move(event));
-    });
-  }
-  bool is_broken() const { return !router_.is_up() || router_.starts() != starts_; }
-
-  void read_until(std::uint64_t) override {}
-  std::size_t write(tcp::OutputQueue queue) override {
-    const std::string bytes = tcp::bytes_of(std::move(queue));
-    to_device(bytes, false);
-    return bytes.size();
-  }
-  void close(bool) override { abort(); }
-  void abort() override {
-    to_device("", true);
-    to_router(Type::kClosed);
-  }
-
-  std::string input;
-  bool is_closed = false;
-
- private:
-  void to_device(const std::string& bytes, bool closes) {
-    written_until_ = std::max(written_until_, world_.now() + world_.up_to(3ms));
-    world_.at(written_until_, [this, self = shared_from_this(), bytes, closes] {
-      input += bytes;
-      is_closed |= closes;
-      device_.wake();
-    });
-  }
-
-  World& world_;
-  Host& device_;
-  SimulatedRouter& router_;
-  const std::uint64_t starts_ = router_.starts();
-  const std::uint64_t id_ = router_.next_socket_id();
-  TimePoint sent_until_{};
-  TimePoint written_until_{};
-  bool has_ended_ = false;
-};
-
 MqttDevice::MqttDevice(World& world, Cluster& cluster, std::string name)
     : Host(world, std::move(name)), cluster_(cluster) {
   wake();
@@ -103,11 +45,13 @@ bool MqttDevice::has_all_of(const MqttDevice& sender) const {
 }
 
 Duration MqttDevice::iterate() {
-  // The device's packets are short, so their length has one byte.
-  while (connection_ && connection_->input.size() >= 2) {
-    std::string& input = connection_->input;
-    const std::string packet = input.substr(0, 2 + static_cast<std::size_t>(input[1]));
-    input.erase(0, packet.size());
+  if (connection_) input_ += connection_->receive();
+  while (input_.size() >= 2) {
+    // The device's packets are short, so their length has one byte.
+    const std::size_t size = 2 + static_cast<std::size_t>(input_[1]);
+    if (input_.size() < size) break;
+    const std::string packet = input_.substr(0, size);
+    input_.erase(0, size);
     heard_at_ = world_.now();
     if (is_restless() && world_.one_in(packets_per_drop_)) {
       drop();
@@ -117,7 +61,7 @@ Duration MqttDevice::iterate() {
   }
   // Afterwards the device is patient, so that a stalled connection fails the run.
   const bool gives_up = is_restless() && world_.now() > heard_at_ + 2s;
-  if (connection_ && (gives_up || connection_->is_closed || connection_->is_broken())) drop();
+  if (connection_ && (gives_up || connection_->is_closed())) drop();
   if (world_.now() < next_action_) return next_action_ - world_.now();
   if (!connection_) connect();
   while (is_open_ && is_restless() && exchanges_.size() < window_) {
@@ -134,22 +78,23 @@ void MqttDevice::connect() {
   SimulatedRouter& router = world_.pick(cluster_.routers());
   world_.trace(id(), "connects to " + router.id());
   heard_at_ = world_.now();
-  connection_ = std::make_shared<Connection>(world_, *this, router);
-  connection_->to_router(Connection::Type::kOpened, "127.0.0.1");
+  connection_ =
+      TcpConnection::open(world_, *this, router, {.protocol = "mqtt", .has_delay_spikes = true});
   send(kConnect << 4, mqtt_text("MQTT") + '\4' + '\0' + mqtt_number(0) + mqtt_text(id()));
 }
 
 void MqttDevice::drop() {
   world_.trace(id(), "drops its connection");
-  if (world_.one_in(2)) connection_->to_router(Connection::Type::kClosed);
+  if (world_.one_in(2)) connection_->close();
   connection_.reset();
+  input_.clear();
   is_open_ = false;
   next_action_ = world_.now() + 1ms + world_.up_to(300ms);
 }
 
 void MqttDevice::send(int first_byte, std::string_view body) {
   const std::string header{static_cast<char>(first_byte), static_cast<char>(body.size())};
-  connection_->to_router(Connection::Type::kData, header + std::string(body));
+  connection_->send(header + std::string(body));
 }
 
 void MqttDevice::send(const Exchange& exchange, bool is_repeat) {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "tests/simulation/cluster.h"
+#include "tests/simulation/tcp_connection.h"
 
 namespace segue::simulation {
 
@@ -29,7 +30,6 @@ class MqttDevice final : public Host {
   std::uint64_t published() const { return published_; }
 
  private:
-  class Connection;
   struct Exchange {
     std::uint16_t packet_id = 0;
     std::uint64_t number = 0;
@@ -53,7 +53,8 @@ class MqttDevice final : public Host {
   const std::size_t window_ = std::size_t{1} << world_.below(4);
   const std::uint64_t packets_per_drop_ = std::uint64_t{8} << world_.below(6);
   const bool delivers_at_release_ = world_.one_in(2);
-  std::shared_ptr<Connection> connection_;
+  std::shared_ptr<TcpConnection> connection_;
+  std::string input_;
   TimePoint restless_until_{};
   TimePoint heard_at_{};
   TimePoint next_action_{};
