@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "router/protocols/amqp/protocol.h"
 #include "router/protocols/mqtt/protocol.h"
 
 namespace segue::simulation {
@@ -17,6 +18,7 @@ void SimulatedRouter::start() {
   config_ = config_file_;
   router::ClientOutput& clients = *this;
   router_ = std::make_unique<router::Router>(config_, id(), clients, clock_, world_.random(), log_);
+  router_->add_protocol<router::amqp::Protocol>("amqp");
   router_->add_protocol<router::mqtt::Protocol>("mqtt");
   ++starts_;
   links_ = std::make_unique<router::NodeLinks>(

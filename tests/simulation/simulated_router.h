@@ -22,6 +22,8 @@ class SimulatedRouter final : public Host, private router::ClientOutput {
   bool is_up() const override { return router_ != nullptr; }
   /// Ends the process at once, and restarts it later.
   void crash(bool power_loss);
+  /// Requires is_up().
+  const router::Router& process() const { return *router_; }
   /// Returns how often the process has started.
   std::uint64_t starts() const { return starts_; }
   std::uint64_t next_socket_id() { return ++last_socket_id_; }
