@@ -33,6 +33,7 @@ ClusterConfig small_config(World& world, const Layout& layout) {
   config.timeouts.request = 3s;
   config.timeouts.shutdown = 2s;
   for (const char* id : {"r1", "r2"}) config.routers.push_back({id, Host::endpoint_of(id), ""});
+  if (layout.adjust_config) layout.adjust_config(config);
   return config;
 }
 

@@ -3,6 +3,7 @@
 #include <array>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -27,6 +28,8 @@ struct Layout {
   std::uint64_t held_wal_bytes = ReplicationConfig().held_wal_bytes;
   std::uint64_t free_disk_limit = 16 << 10;
   bool floods = false;  // if true, a random run ends with a backlog that fills the disks
+  /// If set, changes the configuration before any server starts. It does not list the nodes yet.
+  std::function<void(ClusterConfig&)> adjust_config = {};
 
   static Layout random_replicated(std::uint64_t seed);
 };
