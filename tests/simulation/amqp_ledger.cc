@@ -47,7 +47,7 @@ std::optional<AmqpLedger::MessageId> AmqpLedger::on_delivered(const std::string&
   if (is_repeat) world_.fail(fmt::format("double enqueue: {} got {}", reader, describe(id)));
   const MessageId last = std::exchange(last_delivered_[{reader, message.publisher}], id);
   if (id < last && !unordered_.contains(message.queue))
-    world_.fail(fmt::format("wrong order: {} got {} after #{}", reader, describe(id), last));
+    world_.fail(fmt::format("wrong order: {} got {} after #a{}", reader, describe(id), last));
   return id;
 }
 
@@ -64,7 +64,7 @@ void AmqpLedger::on_purged(const std::string& queue) {
 
 std::string AmqpLedger::describe(MessageId id) const {
   const Message& message = messages_[id];
-  return fmt::format("#{} ({} bytes from {} to {})", id, message.bytes, message.publisher,
+  return fmt::format("#a{} ({} bytes from {} to {})", id, message.bytes, message.publisher,
                      message.queue);
 }
 

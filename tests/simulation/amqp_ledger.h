@@ -44,7 +44,7 @@ class AmqpLedger {
   bool is_delivered(MessageId id) const { return messages_[id].is_delivered; }
   /// Returns the required messages that no reader has acknowledged.
   const std::set<MessageId>& outstanding() const { return outstanding_; }
-  /// Returns a text such as "#7 (100 bytes from w1 to q2)".
+  /// Returns a text such as "#a7 (100 bytes from publisher1 to shop0-3)".
   std::string describe(MessageId id) const;
 
  private:

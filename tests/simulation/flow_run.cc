@@ -14,6 +14,7 @@ namespace {
 Layout flow_layout(std::uint64_t seed, std::uint64_t router_memory_limit) {
   const std::array<std::size_t, 4> nodes{2 + SeededRandom(~seed).below(6), 1, 3, 8};
   Layout layout{.nodes = nodes[seed % nodes.size()], .memory_limit = 256 << 20};
+  if (layout.nodes >= 3 && seed % 3 == 1) layout.factor = 3;
   layout.adjust_config = [router_memory_limit](ClusterConfig& config) {
     for (RouterConfig& entry : config.routers) entry.memory_limit = router_memory_limit;
     config.limits.max_message_bytes = FlowRun::kMaxMessageBytes;
@@ -33,6 +34,7 @@ Layout flow_layout(std::uint64_t seed, std::uint64_t router_memory_limit) {
 FlowRun::FlowRun(std::uint64_t seed, std::uint64_t router_memory_limit)
     : Simulation(seed, flow_layout(seed, router_memory_limit)),
       router_memory_limit_(router_memory_limit) {
+  settle();
   v1::VhostDefinition shop;
   shop.set_name(kShop);
   declare_vhost(shop);

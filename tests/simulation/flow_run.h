@@ -23,7 +23,8 @@ class FlowRun final : public Simulation {
   static constexpr const char* kShop = "shop";
   static constexpr const char* kTenant = "tenant";
 
-  /// Starts the cluster. Consecutive seeds have 1, 3, 8 and a random number of nodes.
+  /// Starts the cluster. Consecutive seeds have 1, 3, 8 and a random number of nodes. A third of
+  /// the clusters with at least three nodes are replicated.
   FlowRun(std::uint64_t seed, std::uint64_t router_memory_limit);
 
   /// Returns the router that a test overloads.

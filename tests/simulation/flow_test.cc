@@ -31,8 +31,10 @@ constexpr Duration kPrompt = 1500ms;
 void for_each_seed(const std::vector<std::uint64_t>& memory_limits_mib,
                    const std::function<void(FlowRun&)>& script) {
   const std::uint64_t first = number_from_environment("SEGUE_SIMULATION_SEED", 1);
-  const std::uint64_t count = number_from_environment(
-      "SEGUE_SIMULATION_SEEDS", is_soak() ? 200 : 3 / (SEGUE_SANITIZED ? 3 : 1));
+  const std::uint64_t count =
+      number_from_environment("SEGUE_SIMULATION_SEEDS", is_soak()         ? 200
+                                                        : SEGUE_SANITIZED ? 1
+                                                                          : 4);
   for (std::uint64_t seed = first; seed < first + count; ++seed) {
     const std::uint64_t mib = memory_limits_mib[SeededRandom(seed).below(memory_limits_mib.size())];
     fmt::print("seed {}: the routers have {} MiB\n", seed, mib);
@@ -74,6 +76,22 @@ void expect_small_messages(FlowRun& run, SimulatedRouter& target, const AmqpQueu
                   .failure = failure});
 }
 
+/// Checks that a purge follows the publishes that precede it on its channel.
+void expect_purge_after_publishes(FlowRun& run, SimulatedRouter& target) {
+  const AmqpQueue queue = run.declare(FlowRun::kShop, run.any_shard());
+  const std::size_t count = run.between(1, 10);
+  AmqpPublisher& publisher = run.start_publisher(
+      target, {.queue = queue, .count = count, .max_bytes = kLarge, .window = 0});
+  run.run_until("a publisher has sent its messages", [&] { return publisher.is_done(); });
+  publisher.call(AmqpClient::MethodId::kQueuePurge, {0, queue.name, false});
+  run.run_until("a purge is answered", [&] { return !publisher.awaits_reply(); });
+  if (publisher.message_count() != count) {
+    run.world().fail(fmt::format("wrong order: a purge has removed {} of {} earlier publishes",
+                                 publisher.message_count(), count));
+  }
+  run.purge(queue);  // so that the messages do not count as lost
+}
+
 /// Starts a reader that downloads one message slowly, or stalls.
 void start_slow_download(FlowRun& run, ShardId shard, std::size_t bytes) {
   const AmqpQueue queue = run.declare(FlowRun::kShop, shard);
@@ -100,11 +118,13 @@ void run_random_clients(FlowRun& run, SimulatedRouter& publishers_router, std::s
   for (std::size_t i = 0; i < publishers; ++i) {
     const AmqpQueue& queue = world.pick(queues);
     const std::size_t max_bytes = std::array{kSmall, kMedium, kLarge}[world.below(3)];
+    const std::size_t bytes = world.one_in(2) ? max_bytes / 2 : AmqpLedger::kMinBodyBytes;
     const bool may_end = world.one_in(3);
     AmqpPublisher& publisher = run.start_publisher(
         publishers_router,
         {.queue = queue,
-         .count = run.between(1, std::min<std::size_t>(200, 24 * kMiB / max_bytes)),
+         .count = run.between(1, std::min<std::size_t>(200, 15 * kMiB / max_bytes)),
+         .bytes = bytes,
          .max_bytes = max_bytes,
          .window = world.one_in(2) ? 0 : run.between(1, 20),
          .interval = world.one_in(2) ? 0ms : world.up_to(20ms),
@@ -125,6 +145,7 @@ void run_random_clients(FlowRun& run, SimulatedRouter& publishers_router, std::s
     maybe_end(reader);
     run.run_for(world.up_to(300ms));
   }
+  expect_purge_after_publishes(run, publishers_router);
   run.run_for(4s);
 }
 
@@ -135,9 +156,10 @@ TEST(FlowSimulation, DeliveryOfALargeMessageBesideBusyWorkers) {
     constexpr std::size_t kBacklogBytes = 12 * kMiB;
     constexpr Duration kDeadline = 8s;
     const ShardId shard = run.any_shard();
-    std::vector<AmqpReader::Plan> workers(run.between(2, 3));
+    const bool has_neighbors = !run.world().one_in(4);
+    std::vector<AmqpReader::Plan> workers(4);
     for (AmqpReader::Plan& worker : workers) {
-      const bool is_neighbor = &worker == &workers.front() && !run.world().one_in(4);
+      const bool is_neighbor = has_neighbors && &worker != &workers.front();
       const std::size_t bytes =
           std::array{10 * kKiB, kSmall, 300 * kKiB, 1200 * kKiB}[run.world().below(4)];
       worker.queues = {run.declare(FlowRun::kShop, is_neighbor ? shard : run.any_shard())};
@@ -220,15 +242,18 @@ TEST(FlowSimulation, DeliveryClosesOnlyStalledReaders) {
     expect_arrival(
         run, run.quiet_router(),
         {.queue = queue, .bytes = kLarge, .deadline = 80s, .failure = "large message starves"});
+    run.run_for(5s);  // the slow reader must outlast the stalled one
   });
 }
 
 TEST(FlowSimulation, DeliveryBesideATenantWhoseReadersStall) {
-  for_each_seed({32, 64}, [](FlowRun& run) {
+  for_each_seed({64}, [](FlowRun& run) {
+    // As with default settings, the memory of each class has room for several such messages.
+    const std::array sizes{kSmall, kMedium / 4, kLarge};
     const ShardId shard = run.any_shard();
-    std::vector<AmqpQueue> backlogs(run.between(4, 8));
+    std::vector<AmqpQueue> backlogs(run.between(6, 12));
     for (AmqpQueue& backlog : backlogs) {
-      const std::size_t bytes = std::array{kSmall, kMedium, kLarge}[run.world().below(3)];
+      const std::size_t bytes = run.world().pick(sizes);
       backlog = run.declare(FlowRun::kTenant, run.world().one_in(2) ? shard : run.any_shard());
       run.fill(backlog, kLarge / bytes, bytes);
     }
@@ -237,7 +262,7 @@ TEST(FlowSimulation, DeliveryBesideATenantWhoseReadersStall) {
       run.start_reader(run.busy_router(), {.queues = {backlog}, .stalls = true});
     run.run_for(500ms);
     const AmqpQueue queue = start_prompt_reader(run, run.busy_router(), shard);
-    for (const std::size_t bytes : {kSmall, kMedium, kLarge}) {
+    for (const std::size_t bytes : sizes) {
       expect_arrival(run, run.quiet_router(),
                      {.queue = queue,
                       .count = 2,
@@ -249,7 +274,7 @@ TEST(FlowSimulation, DeliveryBesideATenantWhoseReadersStall) {
 }
 
 TEST(FlowSimulation, DeliveryToRandomClients) {
-  for_each_seed({32, 64}, [](FlowRun& run) { run_random_clients(run, run.quiet_router(), 4); });
+  for_each_seed({16, 32, 64}, [](FlowRun& run) { run_random_clients(run, run.quiet_router(), 6); });
 }
 
 TEST(FlowSimulation, PublishManyLargeMessagesAtOnce) {
