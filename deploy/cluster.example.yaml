@@ -276,9 +276,6 @@ limits:
   # Maximum bytes in flight to one consumer.
   # Unit: bytes. From 64KiB to 16GiB. Default: 16MiB.
   delivery_window_bytes: 16MiB
-  # Maximum bytes in flight to all clients of one router, divided equally among the nodes.
-  # Unit: bytes. From 1MiB to 16TiB. Default: 512MiB.
-  router_delivery_bytes: 512MiB
   # Maximum number of client sessions per router.
   # Unit: count. From 1 to 1000000. Default: 18000.
   max_sessions: 18000

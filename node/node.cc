@@ -54,8 +54,6 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   options.checkpoint_interval = config.storage.checkpoint_interval;
   options.producer_window = config.timeouts.producer_deduplication;
   options.durability_sync = config.durability.sync;
-  options.peer_delivery_bytes = config.limits.router_delivery_bytes;
-  options.peer_sessions = config.limits.max_sessions;
   options.qos0_queue_bytes = config.mqtt.qos0_queue_bytes;
   options.routers = config.routers.size();
   options.router_absence = config.timeouts.router_absence;
@@ -278,7 +276,7 @@ void Node::assemble() {
 }
 
 void Node::set_limits(const ClusterConfig& config) {
-  memory_.set_limits(config.storage.free_disk_limit, config.limits.max_sessions);
+  memory_.set_free_disk_limit(config.storage.free_disk_limit);
   placement_->context().options.free_disk_limit = config.storage.free_disk_limit;
   configure_replication(config);
 }
@@ -352,7 +350,6 @@ NodeCatalog::Options Node::catalog_options() {
   options.recovered = recovering_;
   options.joins = environment_.joins;
   options.durable_end = catalog_start_.durable_end;
-  options.router_delivery_bytes = config.limits.router_delivery_bytes;
   options.leadership.members = {configured_nodes(config), configured_routers(config),
                                 config.catalog_leader, config.timeouts.router_absence};
   CatalogLeader::Options& leader = options.leadership.leader;

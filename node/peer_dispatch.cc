@@ -60,8 +60,8 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
       return on_publishes(peer, frame.publishes(), bodies);
     case v1::PeerFrame::kConsumers:
       for (const auto& command : frame.consumers().commands()) on_consumer_command(peer, command);
-      for (const std::uint64_t loan : frame.consumers().returned_loans())
-        parts_.memory.on_loan_returned(peer, loan);
+      for (const auto& grant : frame.consumers().grants()) parts_.memory.on_grant(peer, grant);
+      for (const auto& recall : frame.consumers().recalls()) parts_.memory.on_recall(peer, recall);
       if (frame.consumers().resumed()) on_router_resumed(peer, frame.consumers());
       return {};
     case v1::PeerFrame::kSettles:

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "common/zmq/cluster_protocol.h"
-#include "router/base/memory_shares.h"
 #include "router/catalog/catalog_view.h"
 #include "router/nodes/node_probes.h"
 
@@ -19,10 +18,7 @@ NodeLink::Options link_options(const ClusterConfig& config, const RouterConfig& 
   options.hello.set_kind(v1::PEER_KIND_ROUTER);
   options.hello.set_id(self.id);
   options.hello.set_endpoint(self.endpoint);
-  const MemoryShares shares{self.memory_limit};
-  options.hello.set_total_delivery_bytes(shares.delivery_bytes());
   options.hello.set_memory_limit(self.memory_limit);
-  options.hello.set_returns_loans(true);
   options.hello.set_incarnation(incarnation);
   options.heartbeat = config.timeouts.link_heartbeat;
   options.reconnect_min = config.timeouts.reconnect_min;

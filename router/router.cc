@@ -20,6 +20,7 @@
 #include "router/catalog/vhost_usage.h"
 #include "router/core/session_core.h"
 #include "router/delivery/delivery_path.h"
+#include "router/flow/delivery_memory.h"
 #include "router/login/authenticator.h"
 #include "router/login/token_verifier.h"
 #include "router/memory/memory_governor.h"
@@ -72,6 +73,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         shares{config.find_router(router_id)->memory_limit},
         request_pool(shares.request_bytes()),
         incarnation(random.next_u64()),
+        delivery_memory(shares.max_session_bytes(), time),
         sessions(random.next_u64() << kSessionNumberBits),
         // Wait for the catalog leader for only half the request timeout, so that the client gets a
         // reply before its own timeout expires.
@@ -92,8 +94,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         publish(config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
                 catalog, usage, routes, sessions, time, audit, log),
         delivery(config.limits, shares.partition_subscriptions(), config.timeouts.request, catalog,
-                 routes, sessions, node_requests, time, log),
-        memory(shares, sessions, delivery, publish.shards(), time, log),
+                 routes, sessions, node_requests, delivery_memory, time, log),
+        memory(shares, sessions, delivery, delivery_memory, publish.shards(), time, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
         peers(router_id, catalog, nodes, sessions, time,
               [this](const v1::RouterQuery& query) { return answer(query); }),
@@ -103,7 +105,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, sessions, time),
         cluster(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
                 topology, report),
-        local_clients(incarnation, catalog, sessions, delivery, publish.stats(), report, time),
+        local_clients(incarnation, catalog, sessions, delivery, memory, publish.stats(), report,
+                      time),
         connections(catalog, sessions, peers, report),
         history(router_id, catalog, nodes, node_requests, sessions, time,
                 [this] { return report.report(); }),
@@ -192,6 +195,23 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
     renew_catalog_lease();
   }
 
+  /// Returns FRAME_ERROR if the frame is invalid.
+  Status on_replies(Node& node, v1::QueueReplies& replies, const SharedBytes& bodies) {
+    std::uint64_t offset = 0;
+    for (v1::QueueReply& reply : *replies.mutable_replies()) {
+      const std::uint64_t size = reply.delivery().body_bytes();
+      if (size > bodies.size() - offset)
+        return Status(Code::kFrameError, "replies declare more body bytes than the frame contains");
+      SharedBytes own = bodies.slice(offset, size);
+      offset += size;
+      Result<Reservation> reserved = delivery_memory.receive(node, reply.delivery());
+      if (!reserved) return reserved.status();
+      if (reserved->bytes() > 0) own = delivery_memory.bodies().add(own, 0, std::move(*reserved));
+      node_requests.on_reply(node, reply, std::move(own));
+    }
+    return Status::ok();
+  }
+
   v1::Reply answer(const v1::RouterQuery& query) {
     if (query.request().has_trace()) return traces.answer(query.request().trace());
     if (query.claims().empty() && query.released().empty()) return local_clients.answer(query);
@@ -215,6 +235,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   RequestPool request_pool;
   const std::uint64_t incarnation;
   NodeTable nodes;
+  DeliveryMemory delivery_memory;
   SessionTable sessions;
   CatalogView catalog;
   AuditLog audit;
@@ -390,7 +411,7 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   components_->catalog_leader.forget(*node);
   components_->node_went_down = true;
   node->outbox.clear();
-  node->borrowed = {};
+  components_->delivery_memory.on_node_down(*node);
   components_->log.warn("node_down", {{"node", id}, {"reason", reason}});
   components_->node_requests.on_node_down(*node);
   components_->catalog_requests.on_node_down(*node);
@@ -427,12 +448,11 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
       relay_rate_use(components_->catalog.state(), components_->routes, *node,
                      frame.consumer_events());
       components_->delivery.on_consumer_events(*node, frame.consumer_events());
-      for (const v1::ConsumerEvent& event : frame.consumer_events().events()) {
-        if (event.has_congested_vhost()) components_->memory.on_congestion(event.congested_vhost());
-      }
+      for (const v1::ConsumerEvent& event : frame.consumer_events().events())
+        SEGUE_RETURN_IF_ERROR(components_->delivery_memory.on_event(*node, event));
       break;
     case v1::NodeFrame::kQueueReplies:
-      return components_->node_requests.on_replies(*node, *frame.mutable_queue_replies(), bodies);
+      return components_->on_replies(*node, *frame.mutable_queue_replies(), bodies);
     case v1::NodeFrame::kCatalogReplies:
       for (v1::CatalogReply& reply : *frame.mutable_catalog_replies()->mutable_replies()) {
         components_->catalog_requests.on_reply(*node, reply);
@@ -474,6 +494,8 @@ void Router::on_tick() {
   components_->exclusive.on_tick();
   components_->departed.on_tick();
   components_->memory.on_tick();
+  components_->delivery_memory.set_budget(components_->memory.budget());
+  components_->delivery_memory.on_tick();
   components_->catalog_requests.set_short_of_memory(components_->memory.exhausted());
   components_->core.set_room_for_lightweight(components_->memory.has_room_for_lightweight());
   components_->usage.on_tick();
@@ -529,6 +551,7 @@ void Router::end_iteration() {
     components_->gets.end_iteration();
     components_->core.end_iteration();
     components_->fences.end_iteration();
+    components_->delivery_memory.end_iteration();
     components_->nodes.flush(components_->catalog.state(), components_->time.now);
     used_core = components_->wire.end_iteration();
   } while (used_core || components_->node_went_down);
@@ -573,6 +596,7 @@ std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
       parts.lookup.router_id(), parts.publish, parts.delivery, parts.sessions, parts.memory,
       parts.catalog, parts.nodes, parts.authenticator, parts.tokens, parts.report.report(),
       parts.local_clients.stalled_consumers(everyone));
+  snapshot->add(parts.delivery_memory);
   for (const auto& [name, protocol] : parts.wire.protocols())
     protocol->add_metrics(snapshot->report());
   return snapshot;
@@ -580,6 +604,10 @@ std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
 
 std::uint64_t Router::session_bytes() const {
   return components_->memory.held_bytes();
+}
+
+std::uint64_t Router::delivery_bytes() const {
+  return components_->delivery_memory.used_bytes();
 }
 
 std::size_t Router::session_count() const {

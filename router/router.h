@@ -120,6 +120,8 @@ class Router {
 
   /// Returns the memory that sessions held when it was last reviewed. See MemoryGovernor.
   std::uint64_t session_bytes() const;
+  /// Returns the memory that is reserved for deliveries, except for the nodes' standing credit.
+  std::uint64_t delivery_bytes() const;
 
   // ---- for tests and logs
 

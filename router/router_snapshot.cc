@@ -50,7 +50,7 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
     report_.add(by_protocol[protocol], {{"protocol", std::string(protocol)}});
   auto throttled = publish.throttled_sessions();
   report_.gauge("segue_router_throttled_sessions",
-                "Sessions whose publishes are slowed or blocked.");
+                "Sessions whose publishes or deliveries are slowed or blocked.");
   for (int number = v1::THROTTLE_NONE + 1; number <= v1::ThrottleReason_MAX; ++number) {
     if (!v1::ThrottleReason_IsValid(number)) continue;
     const auto reason = static_cast<v1::ThrottleReason>(number);
@@ -91,6 +91,16 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
   for (const auto& [id, node] : nodes.all()) {
     report_.add(static_cast<double>(node->clock_skew_ms) / 1000, {{"node", id}});
   }
+}
+
+void RouterSnapshot::add(const DeliveryMemory& memory) {
+  report_.gauge("segue_router_delivery_memory_bytes", "The memory that is reserved for deliveries.")
+      .add(memory.used_bytes(), {{"state", "used"}})
+      .add(memory.standing_bytes(), {{"state", "standing"}});
+  report_
+      .gauge("segue_router_delivery_wait_seconds",
+             "How long the oldest delivery that waits for the router's memory has waited.")
+      .add(std::chrono::duration<double>(memory.longest_wait()).count());
 }
 
 }  // namespace segue::router

@@ -26,6 +26,7 @@ class RouterSnapshot final : public metrics::Snapshot {
                  const Authenticator& logins, const TokenVerifier& tokens,
                  const v1::ClusterStatusOk& status, std::uint64_t stalled_consumers);
 
+  void add(const DeliveryMemory& memory);
   /// Returns the metrics, to which the client protocols add their own.
   metrics::Report& report() { return report_; }
   Step collect() override { return Step::kDone; }

@@ -127,7 +127,6 @@ struct LimitsConfig {
   std::uint64_t publish_credit_bytes = 32ull << 20;
   std::uint64_t node_publish_window_bytes = 64ull << 20;
   std::uint64_t delivery_window_bytes = 16ull << 20;
-  std::uint64_t router_delivery_bytes = 512ull << 20;
   std::uint32_t max_sessions = 18000;
   std::uint32_t max_sessions_per_user = 0;  // 0: nine tenths of max_sessions
   std::uint32_t max_requests_in_flight = 1024;

@@ -213,16 +213,7 @@ void NodeCatalog::search_for_leader(TimePoint now) {
 void NodeCatalog::update_members() {
   const std::size_t routers = state().routers().endpoints().size();
   if (routers > 0) parts_.memory.expect_routers(routers);
-  if (std::exchange(members_, member_nodes(state(), configured().nodes)) == members_) return;
-  for (const auto& [id, peer] : peers_) limit_deliveries(id, peer);
-}
-
-void NodeCatalog::limit_deliveries(PeerId peer, const PeerIdentity& identity) {
-  if (identity.kind != v1::PEER_KIND_ROUTER) return;
-  const std::size_t nodes = std::max<std::size_t>(1, members_.size());
-  const std::uint64_t allowed = options_.router_delivery_bytes / nodes;
-  const std::uint64_t offered = identity.total_delivery_bytes / nodes;
-  parts_.memory.limit_deliveries(peer, offered > 0 ? std::min(offered, allowed) : allowed);
+  members_ = member_nodes(state(), configured().nodes);
 }
 
 void NodeCatalog::update_own_membership() {
@@ -271,7 +262,6 @@ void NodeCatalog::on_peer_up(PeerId peer, const PeerIdentity& identity) {
   // A router's memory counts twice, because it has only one of the leader's two copies.
   if (const std::uint64_t bytes = identity.memory_limit; bytes > 0)
     peer_memory_[identity.id] = identity.kind == v1::PEER_KIND_ROUTER ? 2 * bytes : bytes;
-  limit_deliveries(peer, identity);
   if (leadership() != nullptr && identity.kind == v1::PEER_KIND_ROUTER) {
     leadership_->leader().router_up(identity.id, identity.incarnation);
   }

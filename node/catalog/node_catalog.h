@@ -44,7 +44,6 @@ class NodeCatalog {
     /// catalog of the other nodes, instead of creating a new one.
     bool joins = false;
     /// Limits the delivery bytes in flight to one router from all nodes together.
-    std::uint64_t router_delivery_bytes = 512ull << 20;
   };
   struct Parts {
     storage::DiskDataCenter& disk;
@@ -176,7 +175,6 @@ class NodeCatalog {
   void search_for_leader(TimePoint now);
   /// Passes the numbers of nodes and routers on to the components that depend on them.
   void update_members();
-  void limit_deliveries(PeerId peer, const PeerIdentity& identity);
   void update_own_membership();
   /// Withholds the replies to changes that a router with a valid lease lacks.
   void limit_completions(TimePoint now);

@@ -199,6 +199,12 @@ struct Queue : Lane {
   }
   /// Returns true if publishes must pass refuse_overflow().
   bool may_refuse() const { return settings.limits.rejects || last_values; }
+  /// Returns true if the next consumer will take a message as soon as its router has answered.
+  /// Limits that drop undelivered messages should wait for that.
+  bool expects_grant() const {
+    const Consumer* const next = readers ? readers->ring.front() : nullptr;
+    return next != nullptr && next->expects_grant();
+  }
   bool has_consumers() const { return readers && !readers->consumers.empty(); }
   std::uint32_t consumer_count() const {
     return readers ? static_cast<std::uint32_t>(readers->consumers.size()) : 0;

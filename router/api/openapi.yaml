@@ -2177,7 +2177,7 @@ components:
         host: {type: string, description: "The router's end of the connection. Empty for an IPC connection."}
         port: {type: integer}
         state: {enum: [running, flow, blocked]}
-        throttle_reason: {type: string, description: "Why publishes are slowed down or blocked. Missing while running."}
+        throttle_reason: {type: string, description: "Why publishes or deliveries are slowed down or blocked. Missing while running."}
         throttle_node: {type: string, description: "The node that throttle_reason is about, if any."}
         protocol: {type: string, description: "As in RabbitMQ, such as AMQP 1-0, MQTT 3-1-1 or Web STOMP 1.2."}
         channels: {type: integer}
@@ -2500,7 +2500,7 @@ components:
               name: {type: string}
               cause:
                 enum: [redelivery_loop, stalled_consumer, no_consumer, prefetch_limit, busy_groups, growing, draining,
-                       paused, keys_full]
+                       paused, keys_full, router_memory]
               text: {type: string, description: "One sentence. The wording may change."}
               messages_ready: {type: integer}
               messages_unacknowledged: {type: integer}
@@ -2509,7 +2509,7 @@ components:
       properties:
         cause:
           enum: [none, unavailable, paused, redelivery_loop, stalled_consumer, no_consumer, resize, rate_limit,
-                 prefetch_limit, busy_groups, growing, draining, keys_full]
+                 prefetch_limit, busy_groups, growing, draining, keys_full, router_memory]
         text: {type: string, description: "One sentence, and more during a resize. The wording may change."}
         busiest_keys:
           type: array

@@ -14,8 +14,6 @@ struct MemoryShares {
   std::uint64_t min_session_bytes() const { return limit / 8; }
   /// The size below which the whole process is kept. The remainder absorbs bursts.
   std::uint64_t process_bytes() const { return limit - limit / 8; }
-  /// The nodes' budget for deliveries in flight, of which they use about half.
-  std::uint64_t delivery_bytes() const { return limit / 2; }
   /// The memory for all pending requests.
   std::uint64_t request_bytes() const { return limit / 8; }
   /// The memory for routing and splitting one batch.

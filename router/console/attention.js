@@ -17,6 +17,7 @@ export const CAUSES = {
   growing: 'Consumers are behind',
   draining: 'Catching up',
   keys_full: 'No room for keys',
+  router_memory: 'Router memory',
 };
 
 export const ATTENTION_PAGE = '#/queues?attention=true';

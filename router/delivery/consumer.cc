@@ -7,6 +7,7 @@
 namespace segue::router {
 
 void Subscription::add_settled(NumberRange numbers) {
+  on_sent(numbers.last);
   consumer->settled_ranges -= settled.ranges().size();
   settled.add(numbers);
   consumer->settled_ranges += settled.ranges().size();
@@ -16,6 +17,7 @@ void Subscription::reset() {
   base += std::exchange(delivered, 0);
   consumer->settled_ranges -= settled.ranges().size();
   settled.clear();
+  unsent.clear();
   state = State::kWaiting;
 }
 

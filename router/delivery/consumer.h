@@ -11,6 +11,7 @@
 #include "common/base/range_set.h"
 #include "router/base/ids.h"
 #include "router/delivery/tag_map.h"
+#include "router/flow/memory_pool.h"
 #include "router/nodes/shard_routes.h"
 #include "router/session/request_context.h"
 #include "segue/v1/client.pb.h"
@@ -45,6 +46,13 @@ struct Subscription {
   /// The node's numbers for the deliveries that were acked, rejected or requeued. Using a set makes
   /// a repeated ack count only once.
   RangeSet settled;
+  /// A batch of deliveries that has not left the router yet.
+  struct Unsent {
+    std::uint64_t last_number;
+    std::uint64_t bytes;
+    Reservation memory;  // less than `bytes` if SharedBodies has the rest
+  };
+  std::list<Unsent> unsent;
 
   std::uint64_t last_tag() const { return base + delivered; }
   /// Returns the node's number of the oldest delivery that is not settled, or 0 if there is none.
@@ -53,6 +61,10 @@ struct Subscription {
     return number <= delivered ? number : 0;
   }
   void add_settled(NumberRange numbers);
+  /// Releases the memory of the deliveries up to the node's `number`.
+  void on_sent(std::uint64_t number) {
+    while (!unsent.empty() && unsent.front().last_number <= number) unsent.pop_front();
+  }
   /// Forgets the deliveries, which the node has requeued, and waits for a new Subscribe.
   void reset();
 };
@@ -86,6 +98,8 @@ struct Consumer {
   /// When the client last settled a delivery or held none, and the settled deliveries at that time.
   TimePoint progressed_at{};
   std::uint64_t progress = 0;
+  /// Until this time, the next message counts as waiting for the router's memory.
+  TimePoint waits_for_memory_until{};
 
   std::size_t metadata_bytes = 0;   // of the tag, the arguments and the stream filters
   std::size_t settled_ranges = 0;   // in all subscriptions

@@ -35,6 +35,8 @@ void DeliveryFlow::start(Consumer& consumer, const v1::QueueDefinition& queue) {
 }
 
 void DeliveryFlow::subscribe(Subscription& subscription) {
+  if (const Session* const session = sessions_.find(subscription.consumer->session))
+    memory_.expect_deliveries(*subscription.route->node, session->identity().vhost);
   v1::ConsumerCommand command;
   command.set_consumer(subscription.id.value);
   *command.mutable_subscribe() = subscription.terms;
@@ -200,17 +202,33 @@ void DeliveryFlow::send_limits(const Subscription& subscription) {
 // ---- deliveries
 
 void DeliveryFlow::deliver(Subscription& subscription, v1::NodeDelivery& delivery,
-                           const SharedBytes& bodies) {
+                           SharedBytes bodies, Reservation memory) {
   Consumer& consumer = *subscription.consumer;
+  consumer.waits_for_memory_until = {};
   subscription.delivered += delivery.count();
+  const std::uint64_t bytes = memory.bytes();
+  // A node sends a large message alone, so that its receivers can share the body.
+  if (delivery.count() == 1 && bodies.size() >= kMinSharedBytes && bytes >= bodies.size())
+    bodies = memory_.bodies().add(bodies, subscription.id.value, memory.split(bodies.size()));
+  if (bytes > 0) subscription.unsent.push_back({subscription.delivered, bytes, std::move(memory)});
   const std::uint64_t first_tag = subscription.base + delivery.first_number();
-  SharedPrefetch::Batch batch{subscription.id,  first_tag,
-                              delivery.count(), std::move(*delivery.mutable_batch()),
-                              bodies,           std::move(*delivery.mutable_keys())};
+  SharedPrefetch::Batch batch{subscription.id,   first_tag,
+                              delivery.count(),  std::move(*delivery.mutable_batch()),
+                              std::move(bodies), std::move(*delivery.mutable_keys())};
   if (!consumer.tags) return write(subscription, first_tag, batch);
   if (consumer.shared == nullptr) return write(batch);
   consumer.shared->on_delivery(std::move(batch), delivery.has_backlog());
   serve(consumer);
+}
+
+void DeliveryFlow::release_forwarded(Subscription& subscription) {
+  const Session* const session = sessions_.find(subscription.consumer->session);
+  if (session == nullptr || !session->output().is_idle() || !subscription.route->usable()) return;
+  subscription.unsent.clear();
+  v1::ConsumerCommand command;
+  command.set_consumer(subscription.id.value);
+  command.set_forwarded(subscription.delivered);
+  routes_.send(*subscription.route, std::move(command));
 }
 
 void DeliveryFlow::write(SharedPrefetch::Batch& batch) {

@@ -13,6 +13,7 @@
 #include "router/delivery/consumer_table.h"
 #include "router/delivery/shared_prefetch.h"
 #include "router/delivery/unsettled_keys.h"
+#include "router/flow/delivery_memory.h"
 #include "router/nodes/node_requests.h"
 #include "router/session/session_table.h"
 
@@ -29,13 +30,14 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   /// outlive this object.
   DeliveryFlow(ConsumerTable& consumers, const CatalogView& catalog, ShardRoutes& routes,
                SessionTable& sessions, NodeRequests& requests, UnsettledKeys& keys,
-               const LoopTime& time, std::uint64_t& next_id)
+               DeliveryMemory& memory, const LoopTime& time, std::uint64_t& next_id)
       : consumers_(consumers),
         catalog_(catalog),
         routes_(routes),
         sessions_(sessions),
         requests_(requests),
         keys_(keys),
+        memory_(memory),
         time_(time),
         next_id_(next_id) {}
 
@@ -49,7 +51,12 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   /// Stops passing deliveries to a consumer that is being cancelled, if they can be withheld.
   void stop(Consumer& consumer);
 
-  void deliver(Subscription& subscription, v1::NodeDelivery& delivery, const SharedBytes& bodies);
+  /// `memory` is the delivery's reservation, which is kept until the messages leave the router.
+  void deliver(Subscription& subscription, v1::NodeDelivery& delivery, SharedBytes bodies,
+               Reservation memory);
+  /// Releases the memory of deliveries that have left the router, if their client withholds its
+  /// receipts. A native client does so to stop one consumer, which must not stop its others.
+  void release_forwarded(Subscription& subscription);
   /// Passes on the room of settled deliveries. Call before the settle is sent to the nodes.
   void on_settled(Consumer& consumer, const TagMap::Settled& settled);
   /// Resets a subscription whose node has requeued its deliveries.
@@ -95,6 +102,7 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   SessionTable& sessions_;
   NodeRequests& requests_;
   UnsettledKeys& keys_;
+  DeliveryMemory& memory_;
   const LoopTime& time_;
   std::uint64_t& next_id_;
   std::map<Channel, SharedPrefetch> shared_;

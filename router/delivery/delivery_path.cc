@@ -75,20 +75,21 @@ void keep_for_listings(const v1::Consume& consume, Consumer& consumer) {
 
 DeliveryPath::DeliveryPath(const LimitsConfig& limits, std::uint64_t max_partition_subscriptions,
                            Duration subscribe_timeout, CatalogView& catalog, ShardRoutes& routes,
-                           SessionTable& sessions, NodeRequests& requests, const LoopTime& time,
-                           Logger& log)
+                           SessionTable& sessions, NodeRequests& requests, DeliveryMemory& memory,
+                           const LoopTime& time, Logger& log)
     : limits_(limits),
       max_partition_subscriptions_(max_partition_subscriptions),
       subscribe_timeout_(subscribe_timeout),
       catalog_(catalog),
       routes_(routes),
       sessions_(sessions),
+      memory_(memory),
       time_(time),
       log_(log),
       confirms_(sessions),
       keys_(catalog, routes),
       gets_(catalog, routes, sessions, requests, keys_, next_id_),
-      flow_(consumers_, catalog, routes, sessions, requests, keys_, time, next_id_),
+      flow_(consumers_, catalog, routes, sessions, requests, keys_, memory, time, next_id_),
       settles_(consumers_, flow_, gets_, confirms_, routes, time) {}
 
 Consumer* DeliveryPath::find_active(const Session& session, std::uint64_t number) {
@@ -128,6 +129,22 @@ std::uint64_t DeliveryPath::held_bytes(const Session& session) const {
   if (const GetDeliveries* gets = gets_.find(session.id()))
     entries += gets->unsettled() + gets->subscriptions().size();
   return consumers_.held_bytes(session.id()) + ConsumerTable::kMapEntryBytes * entries;
+}
+
+std::uint64_t DeliveryPath::unawaited_bytes(const Session& session) const {
+  const SessionConsumers* const state = consumers_.find(session.id());
+  if (state == nullptr) return 0;
+  std::map<const MemoryPool*, std::uint64_t> by_pool;
+  for (const auto& [number, consumer] : state->by_number) {
+    for (const Subscription& subscription : consumer.subscriptions) {
+      for (const auto& batch : subscription.unsent) by_pool[batch.memory.pool()] += batch.bytes;
+    }
+  }
+  std::uint64_t total = 0;
+  for (const auto& [pool, bytes] : by_pool) {
+    if (!memory_.is_awaited(pool, session.identity().vhost)) total += bytes;
+  }
+  return total;
 }
 
 // ---- consumer lifecycle
@@ -196,7 +213,7 @@ Status DeliveryPath::check_room(const v1::QueueDefinition& queue) const {
 }
 
 // Returns the delivery window (maximum body bytes in flight) for the session's next consumer. Later
-// consumers get smaller windows, which bounds the memory held for a client that stops reading.
+// consumers get smaller windows, which bounds the memory of a native client that stops consuming.
 std::uint64_t DeliveryPath::next_window_bytes(const Session& session) const {
   constexpr std::uint64_t kFullWindows = 4;
   constexpr std::uint64_t kMinWindowBytes = 256 << 10;
@@ -543,6 +560,7 @@ void DeliveryPath::on_tick() {
   for (const auto& [id, subscription] : consumers_.subscriptions()) {
     Consumer& consumer = *subscription->consumer;
     consumer.note_progress(time_.now);
+    if (!subscription->unsent.empty()) flow_.release_forwarded(*subscription);
     if (subscription->deadline > time_.now) continue;
     if (subscription->state == Subscription::State::kCancelling) cancelling.push_back(id);
     if (!consumer.consume_request) continue;
@@ -575,9 +593,10 @@ Status DeliveryPath::on_deliveries(Node& node, v1::NodeDeliveries& deliveries,
       return Status(Code::kFrameError,
                     "deliveries declare more body bytes than the frame contains");
     }
-    const SharedBytes slice =
-        node.borrowed.receive(delivery, bodies.slice(offset, delivery.body_bytes()));
+    SharedBytes slice = bodies.slice(offset, delivery.body_bytes());
     offset += delivery.body_bytes();
+    Result<Reservation> memory = memory_.receive(node, delivery);
+    if (!memory) return memory.status();
     Subscription* const subscription = consumers_.find(ConsumerId(delivery.consumer()));
     // Skip a delivery whose consumer ended while it was in flight. The node requeues the messages.
     if (subscription == nullptr || subscription->route->node != &node) continue;
@@ -592,7 +611,7 @@ Status DeliveryPath::on_deliveries(Node& node, v1::NodeDeliveries& deliveries,
     }
     subscribed(*subscription->consumer);
     if (delivery.next_offset() > 0) continue_at(delivery.next_offset(), *subscription);
-    flow_.deliver(*subscription, delivery, slice);
+    flow_.deliver(*subscription, delivery, std::move(slice), std::move(*memory));
   }
   if (offset != bodies.size()) {
     return Status(Code::kFrameError, "deliveries declare fewer body bytes than the frame contains");
@@ -620,6 +639,10 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
     }
     if (event.has_settle_ok() && event.settle_ok().confirm_id() != 0) {
       confirms_.on_settle_ok(node, event.settle_ok());
+      continue;
+    }
+    if (event.has_credit_waits()) {
+      on_credit_waits(event.credit_waits());
       continue;
     }
     if (event.has_timed_out()) {
@@ -653,6 +676,17 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
       // Any partition can accept a consumer, so that one that is down does not hold up the others.
       subscribed(*subscription->consumer);
     }
+  }
+}
+
+void DeliveryPath::on_credit_waits(const v1::CreditWaits& waits) {
+  for (const std::uint64_t id : waits.consumers()) {
+    const Subscription* const subscription = consumers_.find(ConsumerId(id));
+    if (subscription == nullptr) continue;
+    Consumer& consumer = *subscription->consumer;
+    consumer.waits_for_memory_until = time_.now + std::chrono::seconds(1);
+    if (const Session* const session = sessions_.find(consumer.session))
+      session->ledger()->report_throttle(v1::THROTTLE_DELIVERY_MEMORY, time_.now);
   }
 }
 

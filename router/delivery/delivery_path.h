@@ -28,7 +28,8 @@ class DeliveryPath {
  public:
   DeliveryPath(const LimitsConfig& limits, std::uint64_t max_partition_subscriptions,
                Duration subscribe_timeout, CatalogView& catalog, ShardRoutes& routes,
-               SessionTable& sessions, NodeRequests& requests, const LoopTime& time, Logger& log);
+               SessionTable& sessions, NodeRequests& requests, DeliveryMemory& memory,
+               const LoopTime& time, Logger& log);
 
   void set_limits(const LimitsConfig& limits) { limits_ = limits; }
 
@@ -100,6 +101,8 @@ class DeliveryPath {
   std::vector<const Consumer*> consumers(std::optional<QueueId> queue) const;
   /// Returns the approximate memory used for the session's consumers and Get deliveries.
   std::uint64_t held_bytes(const Session& session) const;
+  /// Returns the size of the session's unsent deliveries whose memory no other delivery waits for.
+  std::uint64_t unawaited_bytes(const Session& session) const;
   /// Returns the number of consumers, per-session records and unconfirmed acks in memory. Used to
   /// detect leaks.
   std::size_t retained_count() const {
@@ -136,6 +139,7 @@ class DeliveryPath {
   void end_subscriptions(const RouteFilter& lost);
   /// Tells a session whose dialect reports timeouts. AMQP then closes the delivery's channel.
   void on_timed_out(ConsumerId id, const v1::TimedOut& event);
+  void on_credit_waits(const v1::CreditWaits& waits);
 
   /// Ends a subscription, and requeues its deliveries whatever `terms.requeue` says.
   void unsubscribe(const ShardRoute& route, ConsumerId id, v1::Unsubscribe terms);
@@ -168,6 +172,7 @@ class DeliveryPath {
   CatalogView& catalog_;
   ShardRoutes& routes_;
   SessionTable& sessions_;
+  DeliveryMemory& memory_;
   const LoopTime& time_;
   Logger& log_;
   SettleConfirms confirms_;

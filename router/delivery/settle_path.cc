@@ -142,6 +142,9 @@ void SettlePath::on_received(Consumer& consumer, std::uint64_t tag,
 void SettlePath::add_receipt(ConsumerId id, std::uint64_t tag, std::optional<std::uint64_t> bytes) {
   // Far below the 64 KiB for which a node assumes that a client has seen unreported deliveries.
   constexpr std::uint64_t kMaxUnreportedBytes = 8 << 10;
+  if (Subscription* const subscription = consumers_.find(id);
+      subscription != nullptr && tag > subscription->base)
+    subscription->on_sent(tag - subscription->base);
   if (receipts_.empty()) timer_ = time_.now + std::chrono::milliseconds(2);
   Receipt& receipt = receipts_[id];
   receipt = {tag, receipt.bytes + bytes.value_or(kMaxUnreportedBytes)};

@@ -17,8 +17,8 @@ namespace {
 constexpr std::uint64_t kSessionsPerTick = 500;
 constexpr std::uint64_t kInputBytesPerSession = 16;
 constexpr std::chrono::seconds kMaxStall{30};
-// A node reports a congestion every second. After a longer gap, a stall starts from the beginning.
-constexpr std::chrono::seconds kMaxReportInterval{5};
+// If no delivery has waited for this long, a stall starts from the beginning.
+constexpr std::chrono::seconds kMaxCheckInterval{5};
 // Reading less than this is no progress, because it may be only heartbeats.
 constexpr std::uint64_t kMinProgressBytes = 1024;
 
@@ -53,20 +53,29 @@ void MemoryGovernor::on_tick() {
   if (is_tight ||
       ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.active_count())
     review();
+  if (time_.now >= next_reader_check_ && delivery_memory_.has_waiters()) close_stalled_readers();
 }
 
-void MemoryGovernor::on_congestion(const std::string& vhost) {
+std::uint64_t MemoryGovernor::awaited_bytes_of(const Session& session) const {
+  if (!delivery_memory_.is_awaited(session.identity().vhost)) return 0;
+  // Replies to gets and pages of retained messages are known only as a part of the session's total.
+  return left_after(own_bytes_of(session) + session.shared_bytes(),
+                    deliveries_.unawaited_bytes(session));
+}
+
+void MemoryGovernor::close_stalled_readers() {
+  next_reader_check_ = time_.now + std::chrono::seconds(1);
   std::erase_if(readers_, [this](const auto& reader) {
-    return time_.now > reader.second.checked_at + kMaxReportInterval;
+    return time_.now > reader.second.checked_at + kMaxCheckInterval;
   });
   std::vector<std::pair<Session*, std::uint64_t>> stalled;
   std::uint64_t holders = 0;
   std::uint64_t total_bytes = 0;
   sessions_.for_each([&](Session& session) {
-    if (!session.open() || session.ended() || session.identity().vhost != vhost) return;
+    if (!session.open() || session.ended()) return;
     const std::optional<std::uint64_t> position = session.output().read_position();
-    if (!position) return;
-    const std::uint64_t bytes = own_bytes_of(session) + session.shared_bytes();
+    const std::uint64_t bytes = position ? awaited_bytes_of(session) : 0;
+    if (bytes == 0) return;
     ++holders;
     total_bytes += bytes;
     if (has_stalled(session, *position)) stalled.emplace_back(&session, bytes);

@@ -22,10 +22,12 @@ namespace segue::router {
 class MemoryGovernor {
  public:
   MemoryGovernor(MemoryShares shares, SessionTable& sessions, const DeliveryPath& deliveries,
-                 InflightPublishes& publishes, const LoopTime& time, Logger& log)
+                 const DeliveryMemory& delivery_memory, InflightPublishes& publishes,
+                 const LoopTime& time, Logger& log)
       : shares_(shares),
         sessions_(sessions),
         deliveries_(deliveries),
+        delivery_memory_(delivery_memory),
         publishes_(publishes),
         time_(time),
         log_(log) {}
@@ -41,9 +43,10 @@ class MemoryGovernor {
   }
   /// Calls review(). With many active sessions and little input, does so only on some ticks.
   void on_tick();
-  /// Handles v1::ConsumerEvent.congested_vhost. Closes those sessions of the virtual host that hold
-  /// many deliveries, and have read nothing for 30 s since such a report.
-  void on_congestion(const std::string& vhost);
+  /// Returns the memory that all sessions together may hold.
+  std::uint64_t budget() const { return budget_; }
+  /// Returns about how much the session holds of the memory for which deliveries wait.
+  std::uint64_t awaited_bytes_of(const Session& session) const;
   /// Returns true if so little is left for sessions that the catalog must not grow.
   bool exhausted() const { return budget_ == shares_.min_session_bytes(); }
   /// Returns true if lightweight sessions may be opened beyond MemoryShares::sessions().
@@ -57,13 +60,16 @@ class MemoryGovernor {
   std::uint64_t shed_sessions() const { return shed_sessions_; }
 
  private:
-  /// The progress of a session that held deliveries during a congestion.
+  /// The progress of a session that holds memory for which deliveries wait.
   struct Reader {
     std::uint64_t position;  // see SessionOutput::read_position()
     TimePoint since;
     TimePoint checked_at;
   };
 
+  /// Closes the sessions that hold much of the memory for which deliveries wait, and have read
+  /// nothing for 30 s of that wait.
+  void close_stalled_readers();
   /// Records the session's SessionOutput::read_position(). Returns true if the client has neither
   /// read nor consumed anything for too long.
   bool has_stalled(const Session& session, std::uint64_t position);
@@ -86,6 +92,7 @@ class MemoryGovernor {
   const MemoryShares shares_;
   SessionTable& sessions_;
   const DeliveryPath& deliveries_;
+  const DeliveryMemory& delivery_memory_;
   InflightPublishes& publishes_;
   const LoopTime& time_;
   Logger& log_;
@@ -99,6 +106,7 @@ class MemoryGovernor {
   std::uint64_t ticks_ = 0;        // since the last review
   std::uint64_t shed_sessions_ = 0;
   std::unordered_map<SessionId, Reader> readers_;
+  TimePoint next_reader_check_{};
 };
 
 }  // namespace segue::router

@@ -6,7 +6,7 @@ namespace segue::router {
 
 namespace {
 
-/// Returns true if only the node limits the reply, through v1::NodeDelivery.loan. Thousands of
+/// Returns true if only delivery credit limits the reply. Thousands of
 /// reconnecting MQTT clients would otherwise use up the memory for everyone's requests.
 bool is_left_to_the_node(const v1::Browse& browse, bool is_only_request) {
   constexpr std::uint64_t kSmallPageBytes = 64 << 10;

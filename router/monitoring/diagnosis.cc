@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 #include <string>
+#include <tuple>
 #include <utility>
 
 #include "common/base/utf8.h"
@@ -139,7 +140,34 @@ v1::Diagnosis diagnose_backlog(const v1::QueueDescription& queue) {
                            counted(queue.unacked(), "message")));
 }
 
+v1::Diagnosis diagnose_memory_wait(const v1::ConsumerDescription& waiter) {
+  std::string holders;
+  for (const v1::MemoryHolder& holder : waiter.memory_holders()) {
+    const v1::SessionDescription& session = holder.session();
+    holders += fmt::format("{} {} on connection {} with {}",
+                           holders.empty() ? " The largest holders are" : ",", client_text(session),
+                           short_connection_id(session.router(), session.id()),
+                           human_bytes(holder.bytes()));
+  }
+  return cause(
+      v1::Diagnosis::CAUSE_ROUTER_MEMORY,
+      fmt::format("The next message waits for a router's memory, which holds messages that "
+                  "clients have not read yet.{}{}",
+                  holders, holders.empty() ? "" : "."));
+}
+
 }  // namespace
+
+void add_holder(const std::string& router, const v1::ConsumerDescription& consumer,
+                v1::ConsumerDescription& holder) {
+  const auto rank = [](const v1::ConsumerDescription& one) {
+    return std::tuple(one.waits_for_memory(), one.memory_holders_size(), one.held_ms());
+  };
+  if (rank(consumer) <= rank(holder)) return;
+  holder = consumer;
+  for (v1::MemoryHolder& one : *holder.mutable_memory_holders())
+    one.mutable_session()->set_router(router);
+}
 
 v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder) {
   const v1::Traffic& traffic = queue.traffic();
@@ -168,6 +196,7 @@ v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDesc
                              "{} and acknowledged at {}.",
                              human_rate(traffic.redeliver_rate()), human_rate(traffic.ack_rate())));
   }
+  if (holder.waits_for_memory() && queue.ready() > 0) return diagnose_memory_wait(holder);
   if (holder.held_ms() >= kStalledConsumerMs) {
     const std::string name =
         holder.has_session() ? "The consumer " + client_text(holder.session()) : "A consumer";
@@ -214,6 +243,8 @@ std::optional<int> attention_rank(const v1::QueueDescription& queue, v1::Diagnos
       const bool is_intended = only_delays(queue) || is_mqtt_session_queue(queue.name());
       return rank_if(!is_brief && !is_polled && !is_intended, is_parked ? 5 : 2);
     }
+    case v1::Diagnosis::CAUSE_ROUTER_MEMORY:
+      return rank_if(!is_brief, 1);
     case v1::Diagnosis::CAUSE_PREFETCH_LIMIT:
     case v1::Diagnosis::CAUSE_BUSY_GROUPS:
     case v1::Diagnosis::CAUSE_GROWING:

@@ -1,14 +1,20 @@
 #pragma once
 
 #include <optional>
+#include <string>
 
 #include "common/catalog/catalog_state.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::router {
 
-/// Names the most likely cause of a queue's backlog. `holder` is the consumer that has held
-/// messages for the longest time, and has no session if the user may not see it.
+/// Replaces `holder` with a `consumer` of `router`, if that explains the queue's backlog better: it
+/// waits for the router's memory, or else has held messages for a longer time.
+void add_holder(const std::string& router, const v1::ConsumerDescription& consumer,
+                v1::ConsumerDescription& holder);
+
+/// Names the most likely cause of a queue's backlog. `holder` is the result of add_holder() for all
+/// routers, and has no session if the user may not see it.
 v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder);
 
 /// Returns how urgently a queue with this diagnosis needs attention, where 0 is the most urgent.

@@ -110,8 +110,8 @@ void QueueAttention::diagnose_step(const RouterPeers::Replies& replies) {
       const auto& holders = reply.list_consumers_ok().consumers();
       if (position >= holders.size()) {
         scan_.partial = true;  // an older router does not know the query
-      } else if (holders[position].held_ms() > holder.held_ms()) {
-        holder = holders[position];
+      } else {
+        add_holder(router, holders[position], holder);
       }
     }
     record(queue, holder);

@@ -75,8 +75,16 @@ void NodeOutbox::consumers_resumed(const std::vector<ShardId>& pending) {
   for (const ShardId shard : pending) commands.add_pending_shards(shard.value);
 }
 
-void NodeOutbox::return_loan(std::uint64_t loan) {
-  frame_for(Kind::kConsumers, sizeof loan, {}).frame.mutable_consumers()->add_returned_loans(loan);
+void NodeOutbox::grant(v1::CreditGrant grant) {
+  Frame& frame = frame_for(Kind::kConsumers, sizeof grant, {});
+  *frame.frame.mutable_consumers()->add_grants() = std::move(grant);
+}
+
+void NodeOutbox::recall(const std::string& vhost, std::uint64_t bytes) {
+  Frame& frame = frame_for(Kind::kConsumers, sizeof(v1::CreditRecall), {});
+  v1::CreditRecall& recall = *frame.frame.mutable_consumers()->add_recalls();
+  recall.set_vhost(vhost);
+  recall.set_bytes(bytes);
 }
 
 void NodeOutbox::settle(v1::PeerSettle settle, std::uint64_t max_waiting) {

@@ -29,8 +29,8 @@ class NodeOutbox {
   void consumer_command(v1::ConsumerCommand command, CatalogIndex required_index = {});
   /// Notifies the node that the router has resubscribed its consumers, except on `pending` shards.
   void consumers_resumed(const std::vector<ShardId>& pending);
-  /// See v1::NodeDelivery.loan.
-  void return_loan(std::uint64_t loan);
+  void grant(v1::CreditGrant grant);
+  void recall(const std::string& vhost, std::uint64_t bytes);
   /// Queues a settle. It waits briefly for further settles, which saves the node wake-ups, unless
   /// more than `max_waiting` deliveries would be settled late. Only publishes overtake it.
   void settle(v1::PeerSettle settle, std::uint64_t max_waiting = 0);

@@ -82,21 +82,8 @@ void NodeRequests::send_if_possible(Pending& pending) {
   pending.node->outbox.queue_request(pending.request, pending.required_index);
 }
 
-Status NodeRequests::on_replies(Node& node, v1::QueueReplies& replies, const SharedBytes& bodies) {
-  std::uint64_t offset = 0;
-  for (v1::QueueReply& reply : *replies.mutable_replies()) {
-    const std::uint64_t size = reply.delivery().body_bytes();
-    if (size > bodies.size() - offset) {
-      return Status(Code::kFrameError, "replies declare more body bytes than the frame contains");
-    }
-    SharedBytes own = node.borrowed.receive(reply.delivery(), bodies.slice(offset, size));
-    if (!routes_.take_reply(node, reply)) on_reply(node, reply, std::move(own));
-    offset += size;
-  }
-  return Status::ok();
-}
-
 void NodeRequests::on_reply(Node& node, v1::QueueReply& reply, SharedBytes bodies) {
+  if (routes_.take_reply(node, reply)) return;
   const auto found = pending_.find(reply.request_id());
   if (found == pending_.end() || found->second.node != &node || !found->second.sent) return;
   if (reply.not_leader() && found->second.route != nullptr) {

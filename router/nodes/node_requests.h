@@ -50,9 +50,8 @@ class NodeRequests {
                    std::function<void(Replies&)> done);
   /// Abandons a request without running its callback. Does nothing if it has already completed.
   void forget(std::uint64_t id) { pending_.erase(id); }
-  /// Runs the callbacks for `replies`. Returns FRAME_ERROR if the frame is invalid, in which case
-  /// the caller must reconnect to the node.
-  Status on_replies(Node& node, v1::QueueReplies& replies, const SharedBytes& bodies);
+  /// Runs the callback for `reply`. `bodies` holds the message bodies of its delivery.
+  void on_reply(Node& node, v1::QueueReply& reply, SharedBytes bodies);
   /// Sends the waiting requests whose node or shard has become available.
   void send_waiting();
   void on_route_switched(const ShardRoute& route);
@@ -82,7 +81,6 @@ class NodeRequests {
   /// Returns true if a request without `wait_for_node` should still wait for its route.
   bool awaits_route(const Pending& pending) const;
   bool has_expired(const Pending& pending) const;
-  void on_reply(Node& node, v1::QueueReply& reply, SharedBytes bodies);
   void fail(std::uint64_t id, const Callback& callback, std::string text);
 
   const Duration timeout_;

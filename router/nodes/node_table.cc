@@ -76,10 +76,6 @@ bool NodeTable::any_congested() const {
 
 void NodeTable::flush(const CatalogState& catalog, TimePoint now) {
   for (const auto& [id, node] : nodes_) {
-    if (!node->borrowed.empty()) {
-      for (const std::uint64_t loan : node->borrowed.take_returned(now))
-        node->outbox.return_loan(loan);
-    }
     if (node->up && node->outbox.release_due(now)) node->outbox.flush(*node->channel, catalog);
   }
 }

@@ -7,7 +7,6 @@
 #include <string_view>
 
 #include "common/base/clock.h"
-#include "router/nodes/borrowed_bodies.h"
 #include "router/nodes/node_channel.h"
 #include "router/nodes/node_outbox.h"
 #include "segue/v1/peer.pb.h"
@@ -33,7 +32,6 @@ struct Node {
   v1::PeerHelloOk hello;
   v1::NodeState state;
   NodeOutbox outbox;
-  BorrowedBodies borrowed;  // on the current link
   /// How far the node's wall clock is ahead of the router's, or 0 if they roughly agree.
   std::int64_t clock_skew_ms = 0;
   /// The number of consecutive state reports whose time differed from the router's.

@@ -201,6 +201,7 @@ v1::ConsumerDescription LocalClients::describe(const Consumer& consumer) const {
   description.set_delivered(consumer.last_tag());
   description.set_unacked(consumer.unsettled());
   description.set_held_ms(held_ms(consumer));
+  description.set_waits_for_memory(waits_for_memory(consumer));
   description.set_timeout_ms(settings.ack_timeout_ms());
   return description;
 }
@@ -257,7 +258,30 @@ v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) c
       *std::ranges::max(found, {}, [this](const Consumer* one) { return held_ms(*one); });
   v1::ConsumerDescription& longest = *page.add_consumers() = describe(holder);
   if (!shows(query, sessions_.find(holder.session))) longest.clear_session();
+  if (std::ranges::any_of(found, [this](const Consumer* one) { return waits_for_memory(*one); })) {
+    longest.set_waits_for_memory(true);
+    add_memory_holders(query, longest);
+  }
   return page;
+}
+
+void LocalClients::add_memory_holders(const v1::RouterQuery& query,
+                                      v1::ConsumerDescription& waiter) const {
+  constexpr std::size_t kListedHolders = 3;
+  // A session with less has only its consumers and buffers.
+  constexpr std::uint64_t kMinHeldBytes = 4 << 10;
+  std::vector<std::pair<std::uint64_t, SessionId>> holders;
+  sessions_.for_each([&](const Session& session) {
+    const std::uint64_t bytes = shows(query, &session) ? memory_.awaited_bytes_of(session) : 0;
+    if (bytes >= kMinHeldBytes) holders.emplace_back(bytes, session.id());
+  });
+  std::ranges::sort(holders, std::greater());
+  holders.resize(std::min(holders.size(), kListedHolders));
+  for (const auto& [bytes, id] : holders) {
+    v1::MemoryHolder& holder = *waiter.add_memory_holders();
+    *holder.mutable_session() = sessions_.find(id)->describe();
+    holder.set_bytes(bytes);
+  }
 }
 
 v1::Reply LocalClients::longest_holders(const v1::RouterQuery& query) const {
@@ -265,6 +289,7 @@ v1::Reply LocalClients::longest_holders(const v1::RouterQuery& query) const {
   for (const std::uint64_t queue : query.holders_of()) {
     v1::ConsumerDescription& longest = *reply.mutable_list_consumers_ok()->add_consumers();
     for (const Consumer* consumer : delivery_.consumers(QueueId(queue))) {
+      if (waits_for_memory(*consumer)) longest.set_waits_for_memory(true);
       if (held_ms(*consumer) <= longest.held_ms()) continue;
       longest.set_held_ms(held_ms(*consumer));
       longest.set_unacked(consumer->unsettled());

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "router/delivery/delivery_path.h"
+#include "router/memory/memory_governor.h"
 #include "router/publish/publish_stats.h"
 #include "router/requests/cluster_report.h"
 #include "router/session/session_table.h"
@@ -17,12 +18,13 @@ class LocalClients {
   /// `incarnation` makes the listed consumer ids unique in the cluster. The references must outlive
   /// this object.
   LocalClients(std::uint64_t incarnation, const CatalogView& catalog, SessionTable& sessions,
-               const DeliveryPath& delivery, const PublishStats& publishes,
-               const ClusterReport& report, const LoopTime& time)
+               const DeliveryPath& delivery, const MemoryGovernor& memory,
+               const PublishStats& publishes, const ClusterReport& report, const LoopTime& time)
       : consumer_base_(incarnation >> 33 << 32),
         catalog_(catalog),
         sessions_(sessions),
         delivery_(delivery),
+        memory_(memory),
         publishes_(publishes),
         report_(report),
         time_(time) {}
@@ -43,12 +45,18 @@ class LocalClients {
   v1::ListConsumersOk list_consumers(const v1::RouterQuery& query) const;
   v1::ListConsumersOk longest_holder(const v1::RouterQuery& query) const;
   v1::Reply longest_holders(const v1::RouterQuery& query) const;
+  bool waits_for_memory(const Consumer& consumer) const {
+    return time_.now < consumer.waits_for_memory_until;
+  }
+  /// Fills in v1::ConsumerDescription.memory_holders with the sessions that the user may see.
+  void add_memory_holders(const v1::RouterQuery& query, v1::ConsumerDescription& waiter) const;
   Status close(const v1::RouterQuery& query);
 
   const std::uint64_t consumer_base_;
   const CatalogView& catalog_;
   SessionTable& sessions_;
   const DeliveryPath& delivery_;
+  const MemoryGovernor& memory_;
   const PublishStats& publishes_;
   const ClusterReport& report_;
   const LoopTime& time_;

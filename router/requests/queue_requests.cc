@@ -79,7 +79,7 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
         v1::ConsumerDescription blocking_consumer;
         for (const auto& [router, reply] : replies) {
           for (const v1::ConsumerDescription& consumer : reply.list_consumers_ok().consumers()) {
-            if (consumer.held_ms() > holder.held_ms()) holder = consumer;
+            add_holder(router, consumer, holder);
             if (blocking != 0 && consumer.session().id() == blocking)
               (blocking_consumer = consumer).mutable_session()->set_router(router);
           }

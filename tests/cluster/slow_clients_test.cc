@@ -99,8 +99,8 @@ TEST_F(SlowClients, ManyConsumersOfASessionThatNeverReadsShareAWindow) {
 
 class SlowClientsOfARouter : public SlowClients {
  protected:
-  SlowClientsOfARouter()
-      : SlowClients("memory_limit: 64MiB\nlimits:\n  router_delivery_bytes: 64MiB\n") {}
+  // The router then has 256 MiB, of which one virtual host can get 64 MiB for deliveries.
+  SlowClientsOfARouter() : SlowClients("memory_limit: 64MiB\n") {}
 };
 
 TEST_F(SlowClientsOfARouter, StalledSessionsShareABudgetAndDoNotBlockOthers) {
@@ -127,8 +127,7 @@ TEST_F(SlowClientsOfARouter, StalledSessionsShareABudgetAndDoNotBlockOthers) {
     batch.value().ack();
   }
   EXPECT_GE(ready("large"), 1600u - 64 * 4 - 60);
-  // router_delivery_bytes limits deliveries to 64 MiB. The rest of the allowance is for per-client
-  // and socket buffers.
+  // The allowance beyond the 64 MiB of deliveries is for per-client and socket buffers.
   expect_router_grew_at_most(120 * kMiB);
 }
 

@@ -234,10 +234,8 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
         transmit(*peers_.at(id), out, bodies);
       });
   Peer& peer = *created;
-  peer.identity = {hello.kind(),        hello.id(),
-                   hello.incarnation(), hello.total_delivery_bytes(),
-                   hello.endpoint(),    hello.memory_limit()};
-  peer.identity.returns_loans = hello.returns_loans();
+  peer.identity = {hello.kind(), hello.id(), hello.incarnation(), hello.endpoint(),
+                   hello.memory_limit()};
   peer.hello_sent_at_ns = hello.sent_at_ns();
   peer.version = hello.version();
   peer.state_sent_at = now_;

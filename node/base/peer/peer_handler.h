@@ -27,7 +27,6 @@ struct PeerIdentity {
   std::string id;
   std::uint64_t incarnation = 0;
   // The remaining fields are described in PeerHello.
-  std::uint64_t total_delivery_bytes = 0;
   std::string endpoint = {};
   std::uint64_t memory_limit = 0;
   std::uint64_t link_id = 0;  // see PeerHelloOk
@@ -35,7 +34,6 @@ struct PeerIdentity {
   /// believe that the link is up.
   std::optional<TimePoint> expires_at = {};
   LinkEnding ending = LinkEnding::kOther;  // set for on_peer_lost()
-  bool returns_loans = false;              // see PeerHello
 };
 
 /// Receives peer events from LinkServer. Called on the reactor thread, never from within a

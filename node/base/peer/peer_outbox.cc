@@ -19,7 +19,7 @@ void clear_items(v1::NodeFrame& frame) {
 /// a copy, and without keeping other bodies alive.
 bool needs_own_frame(const v1::NodeDelivery& delivery, const std::vector<SharedBytes>& bodies) {
   return delivery.body_bytes() >= kMinSharedBytes &&
-         (delivery.loan() != 0 || (bodies.size() == 1 && bodies[0].is_worth_sharing()));
+         (delivery.count() == 1 || (bodies.size() == 1 && bodies[0].is_worth_sharing()));
 }
 
 }  // namespace
@@ -54,7 +54,8 @@ void PeerOutbox::add(v1::ConsumerEvent event) {
 }
 
 void PeerOutbox::add(v1::QueueReply reply, std::vector<SharedBytes> bodies) {
-  const bool is_alone = needs_own_frame(reply.delivery(), bodies);
+  const bool is_alone = needs_own_frame(reply.delivery(), bodies) ||
+                        (reply.has_browse() && reply.delivery().body_bytes() >= kMinSharedBytes);
   if (is_alone) flush();
   queue_replies_.add_bodies(std::move(bodies), reply.delivery().body_bytes());
   *queue_replies_.frame.mutable_queue_replies()->add_replies() = std::move(reply);

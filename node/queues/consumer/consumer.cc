@@ -53,6 +53,7 @@ void Consumer::subscribe(Queue& queue, const v1::Subscribe& request) {
   pauses_on_timeout_ = request.pauses_on_timeout();
   may_withhold_ = request.may_withhold();
   priority_ = request.priority();
+  session_ = request.session();
   window_bytes_ = request.window_bytes();
   ack_timeout_ = std::chrono::milliseconds(std::min<std::uint64_t>(
       request.ack_timeout_ms(), static_cast<std::uint64_t>(kMaxExpirationMs)));
@@ -106,23 +107,15 @@ void Consumer::restore(const v1::MovedConsumer& moved) {
   last_received_ = std::min(moved.received(), moved.delivered());
   last_counted_ = may_withhold_ ? last_received_ : moved.delivered();
   for (int i = 0; i < std::min(moved.in_flight_numbers_size(), moved.in_flight_bytes_size()); ++i) {
-    window_.add(moved.in_flight_numbers(i), moved.in_flight_bytes(i));
+    window_.add({moved.in_flight_numbers(i), moved.in_flight_bytes(i)});
   }
-  if (budget_ != nullptr) budget_->add(*budget_session_, window_.bytes());
+  // These deliveries have spent the credit of another node, so they count only for the window.
+  window_.forwarded(UINT64_MAX, [](const DeliveryWindow::Sent&) {});
 }
 
 Consumer::~Consumer() {
   if (deadlines_ != nullptr) deadlines_->forget(*this);
-  end_wait();
-  release(window_.bytes(), window_.lent_bytes());
-  if (budget_ != nullptr) budget_->leave(session_);
-}
-
-void Consumer::attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session,
-                             std::string_view vhost) {
-  budget_ = std::move(budget);
-  session_ = session;
-  budget_session_ = &budget_->join(session, vhost);
+  forwarded(UINT64_MAX);
 }
 
 void Consumer::on_queue_deleted() {
@@ -131,20 +124,20 @@ void Consumer::on_queue_deleted() {
   unacked_ = Unacked();
   // Stop counting this consumer's in-flight deliveries for flow control. The router has dropped the
   // consumer, so it will never confirm receiving them.
-  release(window_.bytes(), window_.lent_bytes());
-  window_.clear();
+  forwarded(UINT64_MAX);
+  window_.received(UINT64_MAX);
 }
 
-void Consumer::release(std::uint64_t bytes, std::uint64_t lent_bytes) {
-  if (budget_ != nullptr) budget_->remove(*budget_session_, bytes, lent_bytes);
+void Consumer::forwarded(std::uint64_t number) {
+  window_.forwarded(number, [this](const DeliveryWindow::Sent& sent) {
+    if (claim_) claim_->release(sent.size_class, sent.bytes);
+  });
 }
 
 void Consumer::received(std::uint64_t number) {
   last_received_ = std::clamp(number, last_received_, next_number_ - 1);
-  const std::uint64_t before = window_.bytes();
-  const std::uint64_t lent_before = window_.lent_bytes();
+  forwarded(number);
   window_.received(number);
-  release(before - window_.bytes(), lent_before - window_.lent_bytes());
 }
 
 std::vector<Unacked::Numbered> Consumer::take_uncounted(std::uint64_t number) {
@@ -155,30 +148,10 @@ std::vector<Unacked::Numbered> Consumer::take_uncounted(std::uint64_t number) {
 
 Duration Consumer::max_transit_time() const {
   // A session's consumers share one link. Messages fetched with Get are not counted as in flight.
-  const std::uint64_t bytes =
-      budget_session_ != nullptr ? budget_session_->bytes : last_delivery_bytes_;
+  const std::uint64_t bytes = claim_ && window_bytes_ > 0
+                                  ? std::max(claim_->session_bytes(), window_.bytes())
+                                  : last_delivery_bytes_;
   return kTransitStep * static_cast<Duration::rep>(bytes / kBytesPerTransitStep);
-}
-
-void Consumer::wait_for_room() {
-  if (budget_ == nullptr || waits_for_room_ || !has_own_credit()) return;
-  wait_position_ = budget_->add_waiting(*this);
-  waits_for_room_ = true;
-}
-
-void Consumer::end_wait() {
-  if (!waits_for_room_) return;
-  budget_->remove_waiting(wait_position_);
-  waits_for_room_ = false;
-}
-
-bool Consumer::has_credit() const {
-  return has_own_credit() && (budget_ == nullptr || fits_budget(awaited_bytes_));
-}
-
-bool Consumer::fits_budget(std::uint64_t bytes) const {
-  const std::uint64_t room = budget_->room(*budget_session_, window_.bytes());
-  return room > 0 && (bytes <= room || budget_->has_headroom(*budget_session_->tenant, bytes));
 }
 
 bool Consumer::has_own_credit() const {
@@ -225,22 +198,25 @@ std::uint32_t Consumer::admits(const MessageRun& run) {
     count = messages_within(run, count, room, overhead);
     if (count == 0 && used == 0) count = 1;
   }
-  if (budget_ != nullptr && count > 0) {
-    const std::uint64_t room = budget_->room(*budget_session_, window_.bytes());
-    const std::uint64_t first_bytes = run.batch->body_size(run.begin) + overhead;
-    count = messages_within(run, count, room, overhead);
-    if (count == 0 && fits_budget(first_bytes)) count = 1;
-    awaited_bytes_ = count == 0 ? first_bytes : 0;
-  }
-  if (no_ack_) return count;
-  if (prefetch_bytes_ > 0 && count > 0) {
+  if (!no_ack_ && prefetch_bytes_ > 0 && count > 0) {
     const std::uint64_t used = unacked_.bytes();
     const std::uint64_t room = prefetch_bytes_ > used ? prefetch_bytes_ - used : 0;
     count = messages_within(run, count, room, 0);
     // A message larger than the prefetch limit is delivered once nothing else is unacknowledged.
     if (count == 0 && unacked_.empty()) count = 1;
   }
-  return count;
+  return claim_ && count > 0 ? claim_credit(run, count, overhead) : count;
+}
+
+std::uint32_t Consumer::claim_credit(const MessageRun& run, std::uint32_t count,
+                                     std::uint64_t overhead) {
+  const std::uint64_t first_bytes = run.batch->body_size(run.begin) + overhead;
+  if (const std::uint64_t room = claim_->room(first_bytes); room > 0)
+    return messages_within(run, count, room, overhead);
+  const std::uint32_t wanted =
+      std::max(1U, messages_within(run, count, CreditClaim::kMinTurnBytes, overhead));
+  claim_->wait(run.batch->body_bytes(run.begin, wanted) + wanted * overhead);
+  return 0;
 }
 
 std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs_ack) {
@@ -251,9 +227,7 @@ std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs
   last_delivery_bytes_ = bytes;
   if (window_bytes_ > 0) {
     const std::uint64_t cost = bytes + run.count * overhead_of(run, run.count);
-    const std::uint64_t lent = starts_large(run) && budget_ && budget_->lends() ? bytes : 0;
-    window_.add(next_number_ - 1, cost, lent);
-    if (budget_ != nullptr) budget_->add(*budget_session_, cost, lent);
+    window_.add({next_number_ - 1, cost, claim_ ? claim_->spend(cost) : kSmallMessage});
   }
   if (!needs_ack) return first;
   if (stream_) queue = kNoLane;

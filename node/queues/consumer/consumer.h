@@ -8,7 +8,7 @@
 #include "common/base/clock.h"
 #include "common/messages/message_batch.h"
 #include "node/base/incremental_task_queue.h"
-#include "node/base/peer/link_budget.h"
+#include "node/base/peer/credit_claim.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/consumer/ack_deadlines.h"
 #include "node/queues/consumer/delivery_window.h"
@@ -50,7 +50,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   PeerId peer() const { return peer_; }
   std::uint64_t number() const { return number_; }
   ShardId shard() const { return shard_; }
-  /// Returns the client's session, or 0 before attach_budget() or set_get_session().
+  /// Returns the client's session, or 0 before subscribe() or set_get_session().
   std::uint64_t session() const { return session_; }
   /// Records the session that fetches the messages. Requires for_gets().
   void set_get_session(std::uint64_t session) { session_ = session; }
@@ -75,12 +75,11 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
     stream_ = std::make_unique<StreamCursor>(std::move(cursor));
     reports_positions_ = true;
   }
-  /// Makes this consumer share `budget`, the limit on bytes in flight to its router. `session` is
-  /// the consumer's client session. Must be called before the first delivery.
-  void attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session,
-                     std::string_view vhost);
-  /// Returns null before attach_budget().
-  LinkBudget* budget() const { return budget_.get(); }
+  /// Makes the deliveries spend the router's credit. A subscription must call this before its first
+  /// delivery.
+  void set_claim(std::unique_ptr<CreditClaim> claim) { claim_ = std::move(claim); }
+  /// Returns null before set_claim().
+  CreditClaim* claim() const { return claim_.get(); }
   void set_prefetch(std::uint32_t count, std::uint64_t bytes, bool paused = false) {
     paused_ = paused;
     prefetch_count_ = count;
@@ -125,14 +124,18 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   bool reports_positions() const { return reports_positions_; }
   bool pauses_on_timeout() const { return pauses_on_timeout_; }
 
-  /// Returns true if the prefetch limits and byte budgets allow another delivery.
-  bool has_credit() const;
-  /// Returns how many messages from the start of `run` fit in the current credit. If the router has
-  /// no memory for the first, has_credit() is false until it has.
+  /// Returns true if the prefetch limits and the window allow another delivery.
+  bool has_own_credit() const;
+  /// Returns true if has_own_credit(), unless the consumer has to wait for the router's memory.
+  bool has_credit() const { return has_own_credit() && !(claim_ && claim_->is_blocked()); }
+  /// See CreditClaim::expects_grant().
+  bool expects_grant() const { return claim_ && claim_->expects_grant(); }
+  /// Returns how many messages from the start of `run` fit in the current credit. If only the
+  /// router's credit is lacking for the first, the consumer's claim begins to wait for it.
   std::uint32_t admits(const MessageRun& run);
   /// Assigns delivery numbers (tags) to the messages in `run` and returns the first. If
-  /// `needs_ack`, tracks the messages as unacknowledged. If starts_large(), the caller must pass
-  /// the body to LinkBudget::lend().
+  /// `needs_ack`, tracks the messages as unacknowledged. A subscription requires that admits() has
+  /// just admitted them.
   std::uint64_t deliver(QueueId queue, const MessageRun& run, bool needs_ack);
 
   std::uint64_t next_number() const { return next_number_; }
@@ -143,6 +146,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Records that the client has received the deliveries up to tag `number`. Their bytes no longer
   /// count as in flight.
   void received(std::uint64_t number);
+  /// See v1::ConsumerCommand.forwarded.
+  void forwarded(std::uint64_t number);
   /// Returns the highest tag that the client has reported as received.
   std::uint64_t last_received() const { return last_received_; }
   /// Returns the highest tag that the application may have seen. Later ones are still in transit.
@@ -172,23 +177,20 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
 
   /// Returns true if the consumer is in its queue's round-robin of consumers with credit.
   bool in_ring() const { return in_ring_; }
-  /// Puts this consumer on the waiting list of its router connection, which limits the bytes in
-  /// flight. The consumer resumes when the connection has room again. Call when has_credit()
-  /// becomes false. Does nothing if the consumer has reached a limit of its own, such as prefetch.
-  void wait_for_room();
-  void end_wait();
+  /// Ends a wait for the router's memory, because the consumer no longer needs it.
+  void end_wait() {
+    if (claim_) claim_->cancel();
+  }
 
  private:
   friend class ConsumerRing;
   friend struct QueueReaders;
 
-  bool has_own_credit() const;
   /// Returns the bytes that each of the first `count` messages of `run` takes from the window,
   /// besides its body.
   std::uint64_t overhead_of(const MessageRun& run, std::uint32_t count) const;
-  /// Returns true if the router has memory for one message that takes `bytes` of the window.
-  bool fits_budget(std::uint64_t bytes) const;
-  void release(std::uint64_t bytes, std::uint64_t lent_bytes);
+  /// Returns how many of the first `count` messages of `run` fit in the router's credit.
+  std::uint32_t claim_credit(const MessageRun& run, std::uint32_t count, std::uint64_t overhead);
 
   const PeerId peer_;
   const std::uint64_t number_;
@@ -220,12 +222,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   DeliveryWindow window_;
   Duration ack_timeout_{};
   AckDeadlines* deadlines_ = nullptr;  // null until the first deadline is set
-  std::shared_ptr<LinkBudget> budget_;
-  LinkBudget::Session* budget_session_ = nullptr;
+  std::unique_ptr<CreditClaim> claim_;
   std::uint64_t session_ = 0;
-  std::uint64_t awaited_bytes_ = 0;  // of the message that `budget_` has last refused
-  bool waits_for_room_ = false;
-  std::list<Consumer*>::iterator wait_position_{};
   Queue* in_line_of_ = nullptr;
   std::uint64_t line_position_ = 0;
   std::int64_t subscribed_ms_ = 0;

@@ -6,6 +6,7 @@
 #include <deque>
 
 #include "common/base/clock.h"
+#include "common/base/size_class.h"
 
 namespace segue::node {
 
@@ -16,31 +17,33 @@ class DeliveryWindow {
   struct Sent {
     std::uint64_t last_number;
     std::uint64_t bytes;
-    std::uint64_t lent_bytes;  // a part of `bytes`; see LinkBudget::add()
+    SizeClass size_class = kSmallMessage;
   };
 
-  /// Counts a batch of deliveries as in flight. `last_number` is the batch's last delivery tag.
-  void add(std::uint64_t last_number, std::uint64_t bytes, std::uint64_t lent_bytes = 0) {
-    in_flight_.push_back({last_number, bytes, lent_bytes});
-    bytes_ += bytes;
-    lent_bytes_ += lent_bytes;
+  /// Counts a batch of deliveries as in flight.
+  void add(const Sent& sent) {
+    in_flight_.push_back(sent);
+    bytes_ += sent.bytes;
+  }
+  /// Records that the deliveries up to tag `number` have left the router. Calls `release` once for
+  /// each batch of them.
+  template <typename Release>
+  void forwarded(std::uint64_t number, const Release& release) {
+    for (; forwarded_ < in_flight_.size() && in_flight_[forwarded_].last_number <= number;
+         ++forwarded_)
+      release(in_flight_[forwarded_]);
   }
   /// Records that the client has received the deliveries up to tag `number`. A partly received
-  /// batch still counts as in flight in full.
+  /// batch still counts as in flight in full. Requires a call of forwarded() for them.
   void received(std::uint64_t number) {
     while (!in_flight_.empty() && in_flight_.front().last_number <= number) {
       bytes_ -= in_flight_.front().bytes;
-      lent_bytes_ -= in_flight_.front().lent_bytes;
       period_bytes_ += in_flight_.front().bytes;
       in_flight_.pop_front();
+      --forwarded_;
     }
   }
-  void clear() {
-    in_flight_.clear();
-    bytes_ = lent_bytes_ = 0;
-  }
   std::uint64_t bytes() const { return bytes_; }
-  std::uint64_t lent_bytes() const { return lent_bytes_; }
   const std::deque<Sent>& in_flight() const { return in_flight_; }
 
   /// Returns the highest tag that the client may have seen without reporting it yet, or UINT64_MAX
@@ -70,8 +73,8 @@ class DeliveryWindow {
   static constexpr std::uint64_t kReportBytes = 64 << 10;
 
   std::deque<Sent> in_flight_;
+  std::size_t forwarded_ = 0;  // the number of batches at the front that have left the router
   std::uint64_t bytes_ = 0;
-  std::uint64_t lent_bytes_ = 0;
   // The client's rate is measured over periods of at least a second.
   TimePoint period_start_{};
   std::uint64_t period_bytes_ = 0;

@@ -142,20 +142,26 @@ bool Delivery::serve_slice(Queue& queue, const Queue::Turn& turn) {
   if (next.wait != LaneMessages::Wait::kNothing) return false;
   next.run.count = deliverable_count(next.run, kQueueBytes - queue_bytes_);
   const std::uint32_t admitted = consumer.admits(next.run);
-  if (admitted > 0) {
-    queue.count_turn(lane, admitted);
-    deliver_run(lane, consumer, next.run.part(0, admitted));
-    ring.rotate();
-  }
-  // The consumer has no credit left, or too little for the next message.
-  if (admitted < next.run.count || !consumer.has_credit()) suspend(queue, consumer);
+  if (admitted == 0) return pass_over(queue, consumer);
+  queue.count_turn(lane, admitted);
+  deliver_run(lane, consumer, next.run.part(0, admitted));
+  ring.rotate();
+  if (!consumer.has_credit()) suspend(queue, consumer);
   return true;
 }
 
 void Delivery::suspend(Queue& queue, Consumer& consumer) {
   queue.readers->ring.withdraw(consumer);
-  consumer.wait_for_room();
   slice_ = slice_for(queue);
+}
+
+bool Delivery::pass_over(Queue& queue, Consumer& consumer) {
+  if (consumer.expects_grant()) {
+    paused_.insert(queue.messages.id());
+    return false;
+  }
+  suspend(queue, consumer);
+  return true;
 }
 
 void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run) {
@@ -188,6 +194,8 @@ void Delivery::add_to_frames(const LaneMessages& messages, Consumer& consumer, M
   if (!open.frame.empty() && (is_large || open.is_large)) send_frame(open, /*continues=*/true);
   open.is_large = is_large;
   while (true) {
+    if (consumer.claim() != nullptr && consumer.claim()->changes_grant())
+      send_frame(open, /*continues=*/true);
     const std::uint64_t room = limit - std::min(limit, open.bytes);
     const std::uint32_t count =
         std::max(messages_within(run, run.count, room, header_bytes), open.frame.empty() ? 1u : 0u);
@@ -224,10 +232,7 @@ void Delivery::send_frame(Open& open, bool continues) {
     const bool is_blocked = !consumer.has_credit() && consumer.queue()->ready() > 0;
     built.delivery.set_has_backlog(continues || is_blocked);
   }
-  if (open.is_large) {
-    built.delivery.set_loan(consumer.budget()->lend(consumer.queue()->messages.totals().vhost,
-                                                    built.delivery.body_bytes()));
-  }
+  if (consumer.claim() != nullptr) consumer.claim()->pay_for(built.delivery);
   output_.deliver(consumer.peer(), std::move(built.delivery), std::move(built.bodies));
   open.bytes = 0;
 }
@@ -269,12 +274,11 @@ bool Delivery::serve_group_slice(Queue& queue, const Queue::Turn& turn, Consumer
   if (found.next.wait != LaneMessages::Wait::kNothing) return false;
   Consumer& recipient = *found.recipient;
   const MessageRun& run = found.next.run;
-  if (run.count > 0) {
-    deliver_run(lane, recipient, run);
-    if (!recipient.no_ack()) group_reader_.on_delivered(lane, recipient, run);
-    if (&recipient == queue.readers->ring.front()) queue.readers->ring.rotate();
-  }
-  if (found.cut || !recipient.has_credit()) suspend(queue, recipient);
+  if (run.count == 0) return pass_over(queue, recipient);
+  deliver_run(lane, recipient, run);
+  if (!recipient.no_ack()) group_reader_.on_delivered(lane, recipient, run);
+  if (&recipient == queue.readers->ring.front()) queue.readers->ring.rotate();
+  if (!recipient.has_credit()) suspend(queue, recipient);
   return true;
 }
 
@@ -309,16 +313,18 @@ Step Delivery::serve_reader(Queue& stream, Consumer& consumer, std::uint64_t lim
     if (run.count == 0) continue;
     run.count = deliverable_count(run, kQueueBytes - queue_bytes_);
     const std::uint32_t admitted = consumer.admits(run);
-    if (admitted > 0) {
-      add_to_frames(stream.messages, consumer, run.part(0, admitted));
-      queues_.tracer().on_delivered(stream, run.part(0, admitted), consumer.session(),
-                                    clock_.wall_ms);
-      cursor.next = run.first.next(admitted);
-      stream.messages.stats().delivered += admitted;
-      queues_.activity().count(stream, Flow::kDelivered, admitted, clock_.now);
-      queue_messages_ += admitted;
+    if (admitted == 0) {
+      pass_over(stream, consumer);
+      return Step::kDone;
     }
-    if (admitted < run.count || !consumer.has_credit()) {
+    add_to_frames(stream.messages, consumer, run.part(0, admitted));
+    queues_.tracer().on_delivered(stream, run.part(0, admitted), consumer.session(),
+                                  clock_.wall_ms);
+    cursor.next = run.first.next(admitted);
+    stream.messages.stats().delivered += admitted;
+    queues_.activity().count(stream, Flow::kDelivered, admitted, clock_.now);
+    queue_messages_ += admitted;
+    if (!consumer.has_credit()) {
       suspend(stream, consumer);
       return Step::kDone;
     }

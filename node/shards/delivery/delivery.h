@@ -40,7 +40,8 @@ class Delivery {
         group_reader_(shards, queues.scans()) {}
 
   void end_iteration();
-  /// Checks again the queues that had too many waiting messages, or reached their rate limit.
+  /// Checks again the queues that had too many waiting messages, reached their rate limit, or
+  /// waited for a grant.
   void on_tick();
 
  private:
@@ -75,6 +76,9 @@ class Delivery {
   /// Withholds deliveries until its next settle if the consumer has too many unacknowledged ranges.
   bool pause_if_scattered(Queue& queue, Consumer& consumer);
   void suspend(Queue& queue, Consumer& consumer);
+  /// Handles a consumer that has not admitted the next message. Returns false if it keeps its turn,
+  /// because its router is about to grant the credit.
+  bool pass_over(Queue& queue, Consumer& consumer);
   void deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run);
   /// Numbers the messages and adds them to the consumer's frame, sending it whenever it is full.
   void add_to_frames(const LaneMessages& messages, Consumer& consumer, MessageRun run);
@@ -93,7 +97,7 @@ class Delivery {
   DeliveryRates& rates_;
   const LoopTime& clock_;
   GroupReader group_reader_;
-  std::set<QueueId> paused_;  // the queues above their rate limit or Subscriptions::max_ranges()
+  std::set<QueueId> paused_;  // the queues for on_tick()
   /// Frames under construction, one per consumer. Only the first `open_count_` are in use.
   std::vector<Open> open_;
   std::size_t open_count_ = 0;

@@ -33,9 +33,7 @@ void GroupReader::admit(Next& next, std::uint64_t room, Mode mode) {
   MessageRun& run = next.next.run;
   if (mode == Mode::kGet) return;
   run.count = deliverable_count(run, room);
-  const std::uint32_t admitted = next.recipient->admits(run);
-  next.cut = admitted < run.count;
-  run.count = admitted;
+  run.count = next.recipient->admits(run);
 }
 
 void GroupReader::truncate_to_recipient(const Lane& lane, Next& next, Consumer& consumer,
@@ -48,10 +46,7 @@ void GroupReader::truncate_to_recipient(const Lane& lane, Next& next, Consumer& 
     keys_.push_back(key);
     return true;
   };
-  const std::uint32_t count =
-      1 + scans_.count_while(run.part(1, run.count - 1), has_same_recipient);
-  if (count < run.count) next.cut = false;
-  run.count = count;
+  run.count = 1 + scans_.count_while(run.part(1, run.count - 1), has_same_recipient);
 }
 
 GroupReader::Next GroupReader::next(Lane& lane, Consumer& consumer, std::uint32_t limit,

@@ -18,10 +18,10 @@ class GroupReader {
   GroupReader(ShardTable& shards, ScanBudget& scans) : shards_(shards), scans_(scans) {}
 
   struct Next {
-    LaneMessages::Next next;        // the messages to deliver, or the reason why there are none
+    /// The messages to deliver, or the reason why there are none. Has neither if the recipient
+    /// lacks the credit for the first message.
+    LaneMessages::Next next;
     Consumer* recipient = nullptr;  // the consumer that must receive the messages
-    /// True if the recipient lacked the credit for some or all of the available messages.
-    bool cut = false;
   };
   /// Selects the next consecutive messages to deliver. They go to `consumer`, unless another
   /// consumer owns their message group. `limit` caps their count, and `room` caps their total body

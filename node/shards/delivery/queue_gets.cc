@@ -66,10 +66,11 @@ Step QueueGets::serve(Queue& queue) {
         shards_.of(lane).leader.propose_watermark(lane);
       if (next.wait != LaneMessages::Wait::kNothing && next.wait != LaneMessages::Wait::kEmpty)
         return Step::kRetryLater;
-      if (next.run.count > 0 && must_wait(get.peer, queue, next.run)) return Step::kRetryLater;
+      if (next.run.count > 0 && must_wait(*consumer, queue, next.run)) return Step::kRetryLater;
       queue.count_turn(lane, next.run.count);
       rates_.charge(queue, next.run.count, get.peer);
       deliver(get, *consumer, lane, next.run);
+      consumer->end_wait();
     }
     passes = 0;
     queue.readers->gets.pop_front();
@@ -78,9 +79,8 @@ Step QueueGets::serve(Queue& queue) {
   return Step::kDone;
 }
 
-bool QueueGets::must_wait(PeerId peer, const Queue& queue, const MessageRun& run) {
-  if (!starts_large(run) || subscriptions_.find_budget(peer)->has_headroom(
-                                queue.messages.totals().vhost, run.body_bytes()))
+bool QueueGets::must_wait(Consumer& consumer, const Queue& queue, const MessageRun& run) {
+  if (!starts_large(run) || subscriptions_.claim_for_gets(consumer, queue).admits(run.body_bytes()))
     return false;
   blocked_.insert(queue.messages.id());
   return true;
@@ -111,8 +111,8 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
     if (!get.no_ack && lane.groups) frame.add_keys(*lane.queue_settings().key_source, run);
     DeliveryFrame::Built built = frame.take(consumer);
     if (starts_large(run)) {
-      built.delivery.set_loan(
-          subscriptions_.find_budget(get.peer)->lend(messages.totals().vhost, run.body_bytes()));
+      consumer.claim()->spend(run.body_bytes());
+      consumer.claim()->pay_for(built.delivery);
     }
     *reply.mutable_delivery() = std::move(built.delivery);
     bodies = std::move(built.bodies);

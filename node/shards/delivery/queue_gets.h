@@ -36,16 +36,16 @@ class QueueGets {
   /// Replies to as many pending gets as possible. Returns kRetryLater if delivery must first wait
   /// for a disk read, a log commit, a requeue in progress or a router's memory.
   Step serve(Queue& queue);
-  /// Retries the gets that wait for a router's memory.
+  /// Retries the gets that wait for a router's memory, because their message may be gone.
   void on_tick();
   /// Fails the pending gets of a queue that is being deleted.
   void end_gets_of(Queue& queue);
 
  private:
   LaneMessages::Next next(Lane& lane, Consumer& consumer);
-  /// Returns true if the first message of `run` is large, and the router `peer` has no memory for
-  /// it yet. The get then stays queued, and on_tick() retries it.
-  bool must_wait(PeerId peer, const Queue& queue, const MessageRun& run);
+  /// Returns true if the first message of `run` is large, and the router has no memory for it yet.
+  /// The get then stays queued.
+  bool must_wait(Consumer& consumer, const Queue& queue, const MessageRun& run);
   void deliver(const WaitingGet& get, Consumer& consumer, Lane& lane, const MessageRun& run);
   void fail(PeerId peer, std::uint64_t request_id, v1::Error error);
 

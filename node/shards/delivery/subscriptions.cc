@@ -21,10 +21,6 @@ namespace {
 /// This limits how many are remembered per peer.
 constexpr std::size_t kMaxOrphanedConsumers = 10'000;
 
-/// Limits the work of resuming consumers that flow control has blocked. Each loop iteration checks
-/// at most this many per peer.
-constexpr std::size_t kVisitsPerIteration = 256;
-
 constexpr std::size_t kMaxNamedReaders = 10'000;  // of one stream
 // A virtual host may always store this much of positions, so that others cannot lock it out.
 constexpr std::uint64_t kGuaranteedPositionBytes = 64 << 10;
@@ -40,6 +36,13 @@ Status restarted_empty(const Queue& queue) {
   const std::string text =
       object + " is transient, and has lost its messages because its node restarted; reconnect";
   return with_cause(Status(Code::kConnectionForced, text), Cause::QUEUE_RESTARTED, {object});
+}
+
+/// Returns a number that changes when a message stops being ready or becomes ready again, or when
+/// another lane comes first. Unlike a look at the next message, it needs no disk read.
+std::uint64_t head_version(Queue& queue) {
+  const LaneMessages& messages = queue.front_lane().messages;
+  return messages.id().value + messages.window().end().value - messages.ready();
 }
 
 template <typename Event>
@@ -78,6 +81,17 @@ Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number, const 
         std::make_shared<Consumer>(peer, number, queue.messages.id(), queue.messages.shard());
   return consumer->for_gets() && consumer->shard() == queue.messages.shard() ? consumer.get()
                                                                              : nullptr;
+}
+
+CreditClaim& Subscriptions::claim_for_gets(Consumer& consumer, const Queue& queue) {
+  if (consumer.claim() == nullptr) {
+    const auto wake = [this, id = queue.messages.id()] {
+      if (Queue* const found = queues_.find_queue(id)) queues_.wake(*found);
+    };
+    consumer.set_claim(std::make_unique<CreditClaim>(
+        credit_.of(consumer.peer()), queue.messages.totals().vhost, CreditClaim::Owner{wake}));
+  }
+  return *consumer.claim();
 }
 
 void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) {
@@ -139,6 +153,8 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
     case v1::ConsumerCommand::kReceived:
       on_received(*consumer, command.received());
       return after_change(*consumer);
+    case v1::ConsumerCommand::kForwarded:
+      return consumer->forwarded(command.forwarded());
     case v1::ConsumerCommand::kReleaseKeys:
       release_keys(*consumer, command.release_keys().keys());
       return after_change(*consumer);
@@ -290,13 +306,18 @@ void Subscriptions::report_subscribed(const Consumer& consumer) {
 
 Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
                              const v1::Subscribe& terms) {
-  Peer& of = peer_of(peer);
-  auto& consumer = of.consumers[number];
+  auto& consumer = peer_of(peer).consumers[number];
   consumer = std::make_shared<Consumer>(peer, number, queue.messages.id(), queue.messages.shard());
   consumer->subscribe(queue, terms);
   if (queue.settings.kind.is_stream()) consumer->read_stream(open_cursor(queue, terms.stream()));
   if (terms.exclusive()) exclusively_consumed_.insert(queue.settings.public_id);
-  consumer->attach_budget(of.budget, terms.session(), queue.messages.totals().vhost);
+  if (terms.window_bytes() > 0) {
+    // Only a subscribed consumer waits, so the queue outlives every call of these functions.
+    CreditClaim::Owner owner{[this, &waiter = *consumer] { on_credit(waiter); },
+                             [&queue] { return head_version(queue); }, number};
+    consumer->set_claim(std::make_unique<CreditClaim>(
+        credit_.of(peer), queue.messages.totals().vhost, std::move(owner), terms.session()));
+  }
   QueueReaders& readers = queues_.make_readers(queue);
   readers.add(*consumer);
   if (terms.displace()) {
@@ -310,15 +331,24 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
 
 void Subscriptions::offer(Queue& queue, Consumer& consumer) {
   if (consumer.has_credit()) {
-    consumer.end_wait();
     queue.readers->ring.offer(consumer);
     notify_groups(queue, &MessageGroups::on_credit, consumer);
     queues_.wake(queue);
   } else {
     queue.readers->ring.withdraw(consumer);
     queue.readers->sample_capacity(clock_.now);
-    consumer.wait_for_room();
+    if (consumer.has_own_credit()) return;
+    // The queue may have stopped for this consumer's grant, which the others need not wait for.
+    if (consumer.expects_grant()) queues_.wake(queue);
+    consumer.end_wait();
   }
+}
+
+void Subscriptions::on_credit(Consumer& consumer) {
+  Queue& queue = *consumer.queue();
+  if (queue.ready() == 0) consumer.end_wait();
+  queues_.note_length(queue);
+  after_change(consumer);
 }
 
 void Subscriptions::offer_active(Queue& queue) {
@@ -351,47 +381,6 @@ void Subscriptions::after_change(Consumer& consumer) {
   } else if (consumer.stopped() && !consumer.queue_gone() && !holds_messages(consumer)) {
     forget(consumer);
   }
-}
-
-void Subscriptions::limit_deliveries(PeerId peer, std::uint64_t bytes) {
-  peer_of(peer).budget->resize(std::min(bytes, limits_.peer_delivery_bytes), limits_.peer_sessions);
-}
-
-LinkBudget* Subscriptions::find_budget(PeerId peer) {
-  const auto found = peers_.find(peer);
-  return found == peers_.end() ? nullptr : found->second.budget.get();
-}
-
-void Subscriptions::report_congestion() {
-  if (clock_.now < next_congestion_report_) return;
-  next_congestion_report_ = clock_.now + std::chrono::seconds(1);
-  for (auto& [id, peer] : peers_) {
-    for (const std::string& vhost : peer.budget->take_congested_vhosts()) {
-      v1::ConsumerEvent event;
-      event.set_congested_vhost(vhost);
-      output_.consumer_event(id, std::move(event));
-    }
-  }
-}
-
-void Subscriptions::set_peer_sessions(std::uint64_t sessions) {
-  limits_.peer_sessions = sessions;
-  for (auto& [id, peer] : peers_) peer.budget->set_sessions(sessions);
-}
-
-void Subscriptions::begin_deliveries() {
-  for (auto& [id, peer] : peers_) {
-    for (std::size_t visits = 0; visits < kVisitsPerIteration && peer.budget->has_to_visit();
-         ++visits) {
-      Consumer& consumer = peer.budget->visit_next();
-      if (consumer.has_credit()) after_change(consumer);
-    }
-  }
-}
-
-bool Subscriptions::has_pending_work() const {
-  return std::any_of(peers_.begin(), peers_.end(),
-                     [](const auto& peer) { return peer.second.budget->has_to_visit(); });
 }
 
 void Subscriptions::forget(Consumer& consumer) {
@@ -458,7 +447,6 @@ void Subscriptions::restart_deadlines(Consumer& consumer) {
 void Subscriptions::on_tick() {
   end_waits();
   expire_kept_keys();
-  report_congestion();
   if (!retimed_.empty()) {
     for (const auto& [id, peer] : peers_) {
       for (const auto& [number, consumer] : peer.consumers) restart_deadlines(*consumer);
@@ -551,6 +539,7 @@ void Subscriptions::on_peer_lost(PeerId peer) {
   held_.on_peer_lost(peer);
   interrupt(peer, std::nullopt, "");
   peers_.erase(peer);
+  credit_.on_peer_lost(peer);
 }
 
 std::map<std::uint64_t, std::shared_ptr<Consumer>> Subscriptions::consumers_of(
@@ -617,6 +606,7 @@ std::vector<std::shared_ptr<Consumer>> Subscriptions::extract(ShardId shard) {
   for (auto& [id, peer] : peers_) {
     for (const auto& [number, consumer] : consumers_of(id, shard)) {
       if (consumer->queue_gone()) continue;
+      consumer->end_wait();
       all.push_back(consumer);
       peer.consumers.erase(number);
     }

@@ -16,6 +16,7 @@
 #include "common/process/logging.h"
 #include "node/base/incremental_task_queue.h"
 #include "node/base/memory_budget.h"
+#include "node/base/peer/delivery_credit.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/consumer/ack_deadlines.h"
 #include "node/queues/consumer/consumer.h"
@@ -35,22 +36,16 @@ namespace segue::node {
 /// unsettled messages when it disconnects. Reactor thread only.
 class Subscriptions {
  public:
-  /// Per-peer limits on delivery bytes in flight and on sessions.
-  struct Limits {
-    std::uint64_t peer_delivery_bytes = 512ull << 20;
-    std::uint64_t peer_sessions = 10'000;
-    std::size_t routers = 0;  // number of routers that may restore consumers after a restart
-  };
-
-  /// The references must outlive this object.
-  Subscriptions(const Limits& limits, QueueTable& queues, ShardTable& shards, PeerOutput& output,
-                AutoDelete& auto_delete, UnusedQueues& unused, DeliveryRates& rates,
-                IncrementalTaskQueue& tasks, const MemoryBudget& memory, const LoopTime& clock,
-                Logger& log)
-      : limits_(limits),
-        queues_(queues),
+  /// `routers` is the number of routers that may restore consumers after a restart. The references
+  /// must outlive this object.
+  Subscriptions(std::size_t routers, QueueTable& queues, ShardTable& shards, PeerOutput& output,
+                DeliveryCredit& credit, AutoDelete& auto_delete, UnusedQueues& unused,
+                DeliveryRates& rates, IncrementalTaskQueue& tasks, const MemoryBudget& memory,
+                const LoopTime& clock, Logger& log)
+      : queues_(queues),
         shards_(shards),
         output_(output),
+        credit_(credit),
         auto_delete_(auto_delete),
         unused_(unused),
         rates_(rates),
@@ -58,7 +53,7 @@ class Subscriptions {
         memory_(memory),
         clock_(clock),
         log_(log),
-        awaited_(limits.routers, clock) {}
+        awaited_(routers, clock) {}
 
   /// Postpones a new subscription while it could displace a consumer that awaited() expects back.
   void on_command(PeerId peer, const v1::ConsumerCommand& command);
@@ -72,14 +67,6 @@ class Subscriptions {
   bool awaits_group_owners(const Queue& queue);
   /// Lets the consumer own these message groups without a delivery. See KeptKeys.
   void keep_keys(Consumer& consumer, const KeptKeys::Keys& keys);
-  /// Sets the limit on delivery bytes in flight to a peer, up to `peer_delivery_bytes`.
-  void limit_deliveries(PeerId peer, std::uint64_t bytes);
-  /// See LinkBudget::enable_loans().
-  void enable_loans(PeerId peer) { peer_of(peer).budget->enable_loans(); }
-  /// Returns null for a peer that is unknown or lost.
-  LinkBudget* find_budget(PeerId peer);
-  /// Changes Limits::peer_sessions.
-  void set_peer_sessions(std::uint64_t sessions);
   void on_peer_lost(PeerId peer);
   /// Cancels and notifies the consumers of a queue that is being deleted.
   void end_consumers_of(Queue& queue);
@@ -103,6 +90,9 @@ class Subscriptions {
   /// Returns the pseudo-consumer that tracks a session's gets, creating it on first use. Returns
   /// null if `number` belongs to a subscription or to another shard.
   Consumer* find_for_gets(PeerId peer, std::uint64_t number, const Queue& queue);
+  /// Returns the claim through which a session's gets from `queue` spend credit. Requires
+  /// `consumer.for_gets()`.
+  CreditClaim& claim_for_gets(Consumer& consumer, const Queue& queue);
   /// Starts or restarts the acknowledgement timeout of these deliveries, if the consumer or queue
   /// has one. Deliveries that the client has not received yet get extra time for the transfer.
   void lease(Consumer& consumer, const Lane& lane, NumberRange numbers);
@@ -150,12 +140,6 @@ class Subscriptions {
   /// it is cancelled and has nothing left to settle.
   void after_change(Consumer& consumer);
 
-  /// Resumes a bounded number of consumers that were blocked by their router's limit on bytes in
-  /// flight. Call once per loop iteration, before deliveries.
-  void begin_deliveries();
-  /// Returns true if begin_deliveries() has more consumers to check.
-  bool has_pending_work() const;
-
  private:
   /// Takes the place of an owner of message groups whose router has lost its link.
   struct AbsentOwner {
@@ -163,16 +147,13 @@ class Subscriptions {
     std::shared_ptr<Consumer> placeholder;  // receives nothing
   };
   struct Peer {
-    explicit Peer(const Limits& limits)
-        : budget(std::make_shared<LinkBudget>(limits.peer_delivery_bytes, limits.peer_sessions)) {}
-    std::shared_ptr<LinkBudget> budget;  // shared by the peer's consumers
     std::unordered_map<std::uint64_t, std::shared_ptr<Consumer>> consumers;
     // Consumers whose queue was deleted, oldest first. Used to evict the oldest when there are more
     // than kMaxOrphanedConsumers.
     std::deque<std::uint64_t> gone;
   };
 
-  Peer& peer_of(PeerId peer) { return peers_.try_emplace(peer, limits_).first->second; }
+  Peer& peer_of(PeerId peer) { return peers_[peer]; }
   /// Returns the peer's consumers by number, so that the log does not depend on hash table order.
   std::map<std::uint64_t, std::shared_ptr<Consumer>> consumers_of(PeerId peer,
                                                                   std::optional<ShardId> shard);
@@ -226,8 +207,8 @@ class Subscriptions {
   Lane* begin_requeue(QueueId queue, PausedQueues& queues);
   /// Returns why exclusivity forbids the subscription, or an empty string if it is allowed.
   static std::string refusal_of(const Queue& queue, const v1::Subscribe& terms);
-  /// Sends ConsumerEvent.congested_vhost.
-  void report_congestion();
+  /// Lets a consumer that has waited for its router's memory try again.
+  void on_credit(Consumer& consumer);
   void forget(Consumer& consumer);
   void restart_deadlines(Consumer& consumer);
   /// Adds the deliveries up to `number` to the statistics, unless they were counted when sent.
@@ -238,10 +219,10 @@ class Subscriptions {
   void log_timeout(const Consumer& consumer, QueueId queue, std::uint64_t messages);
   void refuse(PeerId peer, std::uint64_t number, std::string entity, const Status& error);
 
-  Limits limits_;
   QueueTable& queues_;
   ShardTable& shards_;
   PeerOutput& output_;
+  DeliveryCredit& credit_;
   AutoDelete& auto_delete_;
   UnusedQueues& unused_;
   DeliveryRates& rates_;
@@ -261,7 +242,6 @@ class Subscriptions {
   std::set<QueueId> exclusively_consumed_;
   std::vector<AbsentOwner> absent_owners_;
   std::uint64_t last_placeholder_ = 0;
-  TimePoint next_congestion_report_{};
 };
 
 }  // namespace segue::node

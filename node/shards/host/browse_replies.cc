@@ -7,7 +7,7 @@
 namespace segue::node {
 
 void BrowseReplies::send(const BrowsePage& page, const std::vector<MessageRun>& runs,
-                         std::uint64_t through, bool more, std::uint64_t loan) {
+                         std::uint64_t through, bool more, CreditClaim* claim) {
   v1::QueueReply reply;
   reply.set_request_id(page.request_id);
   v1::BrowseOk& browsed = *reply.mutable_browse();
@@ -33,7 +33,7 @@ void BrowseReplies::send(const BrowsePage& page, const std::vector<MessageRun>& 
     MessageBatchBuilder::Built built = builder.take();
     reply.mutable_delivery()->set_batch(std::move(built.batch));
     reply.mutable_delivery()->set_body_bytes(built.body_bytes);
-    reply.mutable_delivery()->set_loan(loan);
+    if (claim != nullptr) claim->pay_for(*reply.mutable_delivery());
     bodies = std::move(built.bodies);
   }
   output_.queue_reply(page.peer, std::move(reply), std::move(bodies));

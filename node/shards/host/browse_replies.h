@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "node/base/peer/credit_claim.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/queue_table.h"
 
@@ -36,9 +37,9 @@ class BrowseReplies {
   /// The references must outlive this object.
   BrowseReplies(QueueTable& queues, PeerOutput& output) : queues_(queues), output_(output) {}
 
-  /// See v1::BrowseOk for `through` and `more`, and v1::NodeDelivery for `loan`.
+  /// See v1::BrowseOk for `through` and `more`. If `claim` is set, it pays for the messages.
   void send(const BrowsePage& page, const std::vector<MessageRun>& runs, std::uint64_t through,
-            bool more, std::uint64_t loan = 0);
+            bool more, CreditClaim* claim = nullptr);
   void fail(const BrowsePage& page, const Status& status);
 
  private:

@@ -19,7 +19,7 @@ constexpr std::uint64_t kWorkPerMessage = 500;
 constexpr std::uint64_t kMaxLoadingBytes = 8 << 20;
 constexpr std::uint64_t kSeekBytes = 32 << 10;
 // A router has memory for a smaller page in each of its sessions.
-constexpr std::uint64_t kMinLentBytes = 4 << 10;
+constexpr std::uint64_t kMinClaimedBytes = 4 << 10;
 
 }  // namespace
 
@@ -42,8 +42,12 @@ void KeyBrowse::on_browse(const BrowsePage& page, const Queue& queue, const v1::
   if (!has_tenant_share(static_cast<std::ptrdiff_t>(own), waiting_.size() + blocked_count_,
                         memory_.shares().waiting_browses()))
     return refuse(Code::kShardUnavailable, "too many requests are waiting; try again");
-  waiting_.push(vhost, std::make_shared<Request>(
-                           Request{page, vhost, key, !browse.has_key(), browse.after_key()}));
+  const auto request =
+      std::make_shared<Request>(Request{page, vhost, key, !browse.has_key(), browse.after_key()});
+  request->claim = std::make_unique<CreditClaim>(
+      credit_.of(page.peer), vhost,
+      CreditClaim::Owner{[this, &waiter = *request] { on_credit(waiter); }});
+  waiting_.push(vhost, request);
   serve_waiting();
 }
 
@@ -61,32 +65,38 @@ bool KeyBrowse::has_capacity() const {
 }
 
 void KeyBrowse::serve_waiting() {
-  while (has_capacity()) {
-    const RequestPtr request = take_next();
-    if (request == nullptr) return;
+  while (has_capacity() && !waiting_.empty()) {
+    const RequestPtr request = waiting_.pop();
+    waiting_.end_turn();
     match(request);
   }
 }
 
-KeyBrowse::RequestPtr KeyBrowse::take_next() {
-  for (auto line = blocked_.begin(); line != blocked_.end(); ++line) {
-    if (!has_headroom(*line->second.front())) continue;
-    RequestPtr request = std::move(line->second.front());
-    line->second.pop_front();
-    if (line->second.empty()) blocked_.erase(line);
-    --blocked_count_;
-    return request;
-  }
-  if (waiting_.empty()) return nullptr;
-  RequestPtr request = waiting_.pop();
-  waiting_.end_turn();
-  return request;
+bool KeyBrowse::claim_credit(const RequestPtr& request, std::uint64_t bytes) {
+  if (bytes < kMinClaimedBytes || request->claim->admits(bytes)) return true;
+  if (!credit_.has(request->page.peer)) return false;  // nobody is left to receive the page
+  // The keys and messages take memory, and may change during the wait.
+  request->matches = {};
+  request->fetched.clear();
+  blocked_count_ += blocked_[{request->page.peer, request->vhost}]
+                        .emplace(request->page.request_id, request)
+                        .second;
+  return false;
 }
 
-bool KeyBrowse::has_headroom(const Request& request) {
-  if (request.matches.bytes < kMinLentBytes) return true;
-  LinkBudget* const budget = subscriptions_.find_budget(request.page.peer);
-  return budget == nullptr || budget->has_headroom(request.vhost, request.matches.bytes);
+void KeyBrowse::on_credit(const Request& request) {
+  const auto line = blocked_.find({request.page.peer, request.vhost});
+  waiting_.push(request.vhost, line->second.extract(request.page.request_id).mapped());
+  --blocked_count_;
+  if (line->second.empty()) blocked_.erase(line);
+}
+
+void KeyBrowse::on_peer_lost(PeerId peer) {
+  std::erase_if(blocked_, [&](const auto& line) {
+    if (line.first.first != peer) return false;
+    blocked_count_ -= line.second.size();
+    return true;
+  });
 }
 
 const Lane* KeyBrowse::find_lane(const Request& request) {
@@ -114,11 +124,7 @@ void KeyBrowse::match(const RequestPtr& request) {
     matches = {{request->key}, request->key, false, value == nullptr ? 0 : value->bytes()};
   }
   work_ += matches.work;
-  if (has_headroom(*request)) return fetch(request);
-  // The keys take memory, and may change during the wait.
-  matches = {.keys = {}, .through = {}, .bytes = matches.bytes};
-  blocked_[{request->page.peer, request->vhost}].push_back(request);
-  ++blocked_count_;
+  if (claim_credit(request, matches.bytes)) fetch(request);
 }
 
 void KeyBrowse::fetch(const RequestPtr& request) {
@@ -145,7 +151,7 @@ void KeyBrowse::fetch(const RequestPtr& request) {
     }
   }
   if (missing.empty())
-    return send(*request, lane->messages.expiry().without_expired(runs, clock_.wall_ms));
+    return send(request, lane->messages.expiry().without_expired(runs, clock_.wall_ms));
   request->reads = missing.ranges().size();
   const std::uint64_t bytes_per_read = kSeekBytes + request->matches.bytes / request->reads;
   for (const auto& [first, last] : missing.ranges()) load(request, {first, last}, bytes_per_read);
@@ -175,16 +181,16 @@ void KeyBrowse::load(const RequestPtr& request, NumberRange sequences, std::uint
                request->page.max_bytes, loaded);
 }
 
-void KeyBrowse::send(const Request& request, const std::vector<MessageRun>& runs) {
-  std::uint64_t bytes = 0;
-  for (const MessageRun& run : runs)
-    bytes += run.body_bytes() + run.batch->header(run.begin).size();
-  LinkBudget* const budget = subscriptions_.find_budget(request.page.peer);
-  const bool is_lent = budget != nullptr && bytes >= kMinLentBytes;
-  BrowsePage page = request.page;
-  page.through_key = request.matches.through;
-  replies_.send(page, runs, 0, request.matches.more,
-                is_lent ? budget->lend(request.vhost, bytes) : 0);
+void KeyBrowse::send(const RequestPtr& request, const std::vector<MessageRun>& runs) {
+  std::uint64_t body_bytes = 0;
+  for (const MessageRun& run : runs) body_bytes += run.body_bytes();
+  // During a disk read, a value may have grown, and others may have spent the standing credit.
+  const std::uint64_t bytes = std::max(request->matches.bytes, body_bytes);
+  if (!claim_credit(request, bytes)) return;
+  if (bytes >= kMinClaimedBytes) request->claim->spend(bytes);
+  BrowsePage page = request->page;
+  page.through_key = request->matches.through;
+  replies_.send(page, runs, 0, request->matches.more, request->claim.get());
 }
 
 }  // namespace segue::node

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -9,8 +8,9 @@
 #include <utility>
 
 #include "common/base/fair_queue.h"
+#include "node/base/memory_budget.h"
+#include "node/base/peer/delivery_credit.h"
 #include "node/shards/damage_detector.h"
-#include "node/shards/delivery/subscriptions.h"
 #include "node/shards/host/browse_replies.h"
 
 namespace segue::node {
@@ -21,11 +21,11 @@ namespace segue::node {
 class KeyBrowse {
  public:
   /// The references must outlive this object and its pending disk reads.
-  KeyBrowse(DamageDetector& damage, QueueTable& queues, Subscriptions& subscriptions,
+  KeyBrowse(DamageDetector& damage, QueueTable& queues, DeliveryCredit& credit,
             const MemoryBudget& memory, PeerOutput& output, const LoopTime& clock)
       : damage_(damage),
         queues_(queues),
-        subscriptions_(subscriptions),
+        credit_(credit),
         memory_(memory),
         replies_(queues, output),
         clock_(clock) {}
@@ -34,6 +34,8 @@ class KeyBrowse {
   /// Renews the budget of work, and spends it on the waiting requests.
   void end_iteration();
   bool has_pending_work() const;
+  /// Drops the peer's requests that wait for its memory.
+  void on_peer_lost(PeerId peer);
 
  private:
   struct Request {
@@ -46,33 +48,34 @@ class KeyBrowse {
     std::map<Sequence, std::optional<MessageRun>> fetched = {};  // nullopt for a corrupt message
     std::size_t reads = 0;
     Status failure = {};
+    std::unique_ptr<CreditClaim> claim = {};
   };
   using RequestPtr = std::shared_ptr<Request>;
 
   bool has_capacity() const;
   void serve_waiting();
-  /// Returns the next request that may run, or null.
-  RequestPtr take_next();
-  /// Returns true if the request's router has memory for the messages that it has matched.
-  bool has_headroom(const Request& request);
+  /// Returns true if the request's router has memory for a page of `bytes`. Otherwise the request
+  /// waits for that memory, and then starts again.
+  bool claim_credit(const RequestPtr& request, std::uint64_t bytes);
+  void on_credit(const Request& request);
   /// Returns null after answering the request with an error.
   const Lane* find_lane(const Request& request);
   void match(const RequestPtr& request);
   /// Sends the newest message of each key, after loading those that are only on disk.
   void fetch(const RequestPtr& request);
   void load(const RequestPtr& request, NumberRange sequences, std::uint64_t bytes);
-  void send(const Request& request, const std::vector<MessageRun>& runs);
+  void send(const RequestPtr& request, const std::vector<MessageRun>& runs);
 
   DamageDetector& damage_;
   QueueTable& queues_;
-  Subscriptions& subscriptions_;
+  DeliveryCredit& credit_;
   const MemoryBudget& memory_;
   BrowseReplies replies_;
   const LoopTime& clock_;
   FairQueue<RequestPtr> waiting_;  // by virtual host
-  /// Requests whose reply does not fit in their router's memory yet. The key is the router and the
-  /// virtual host, so that one blocked tenant does not delay the others.
-  std::map<std::pair<PeerId, std::string>, std::list<RequestPtr>> blocked_;
+  /// Requests whose reply does not fit in their router's memory yet, by router and virtual host,
+  /// and then by request id.
+  std::map<std::pair<PeerId, std::string>, std::map<std::uint64_t, RequestPtr>> blocked_;
   std::size_t blocked_count_ = 0;
   std::uint64_t work_ = 0;           // in this loop iteration
   std::uint64_t loading_bytes_ = 0;  // with a fixed amount for each read

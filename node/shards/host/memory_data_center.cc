@@ -90,11 +90,12 @@ struct DiskBackedParts {
         checkpointer({options.checkpoint_after_bytes(), options.checkpoint_interval}, disk, queues,
                      shards, flusher, gate, clock, log),
         rates(output, clock),
-        subscriptions({options.peer_delivery_bytes, options.peer_sessions, options.routers}, queues,
-                      shards, output, auto_delete, unused, rates, tasks, memory, clock, log),
+        credit(output),
+        subscriptions(options.routers, queues, shards, output, credit, auto_delete, unused, rates,
+                      tasks, memory, clock, log),
         settles(queues, shards, subscriptions, output),
         gets(queues, shards, subscriptions, read_ahead, unused, rates, output, clock),
-        key_browse(damage, queues, subscriptions, memory, output, clock),
+        key_browse(damage, queues, credit, memory, output, clock),
         browse(damage, queues, key_browse, output, clock),
         census(disk, damage, queues, shards, subscriptions, clock),
         indexer(disk, damage, queues, shards, clock, log),
@@ -128,6 +129,7 @@ struct DiskBackedParts {
   Checkpointer checkpointer;
   IncrementalTaskQueue tasks;
   DeliveryRates rates;
+  DeliveryCredit credit;
   Subscriptions subscriptions;
   SettleHandler settles;
   QueueGets gets;
@@ -550,14 +552,9 @@ void MemoryDataCenter::expect_routers(std::size_t routers) {
   parts_->absence.expect_routers(routers);
 }
 
-void MemoryDataCenter::set_limits(std::uint64_t free_disk_limit, std::uint64_t peer_sessions) {
-  parts_->gate.set_free_disk_limit(free_disk_limit);
-  parts_->open().requests.set_free_disk_limit(free_disk_limit);
-  parts_->open().subscriptions.set_peer_sessions(peer_sessions);
-}
-
-void MemoryDataCenter::limit_deliveries(PeerId peer, std::uint64_t bytes) {
-  parts_->open().subscriptions.limit_deliveries(peer, bytes);
+void MemoryDataCenter::set_free_disk_limit(std::uint64_t bytes) {
+  parts_->gate.set_free_disk_limit(bytes);
+  parts_->open().requests.set_free_disk_limit(bytes);
 }
 
 void MemoryDataCenter::on_consumers_resumed(PeerId peer,
@@ -566,9 +563,12 @@ void MemoryDataCenter::on_consumers_resumed(PeerId peer,
   parts_->open().traffic.on_resumed(peer, pending_shards);
 }
 
-void MemoryDataCenter::on_loan_returned(PeerId peer, std::uint64_t loan) {
-  if (LinkBudget* const budget = parts_->open().subscriptions.find_budget(peer))
-    budget->end_loan(loan);
+void MemoryDataCenter::on_grant(PeerId peer, const v1::CreditGrant& grant) {
+  parts_->open().credit.of(peer)->on_grant(grant);
+}
+
+void MemoryDataCenter::on_recall(PeerId peer, const v1::CreditRecall& recall) {
+  parts_->open().credit.of(peer)->on_recall(recall);
 }
 
 void MemoryDataCenter::on_settle(PeerId peer, const v1::PeerSettle& settle) {
@@ -588,7 +588,6 @@ void MemoryDataCenter::on_peer_held(PeerId peer, bool held) {
 
 void MemoryDataCenter::on_peer_up(PeerId peer, const PeerIdentity& identity) {
   if (identity.kind == v1::PEER_KIND_ROUTER) parts_->router_clocks.on_router_up(peer, identity.id);
-  if (identity.returns_loans) parts_->open().subscriptions.enable_loans(peer);
   parts_->open().traffic.on_peer_up(peer, identity);
 }
 
@@ -598,6 +597,7 @@ void MemoryDataCenter::on_peer_lost(PeerId peer, LinkEnding ending) {
   parts_->open().traffic.on_peer_lost(peer, ending);
   parts_->open().subscriptions.on_peer_lost(peer);
   parts_->open().indexer.on_peer_lost(peer);
+  parts_->open().key_browse.on_peer_lost(peer);
   std::erase_if(parts_->open().refusing, [&](const auto& route) { return route.first == peer; });
 }
 
@@ -629,6 +629,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   parts.queues.tracer().traces().on_tick(now);
   parts.dedupe_memory.on_tick(now, wall_ms);
   open.subscriptions.on_tick();
+  open.credit.on_tick();
   open.rates.on_tick();
   open.delivery.on_tick();
   open.gets.on_tick();
@@ -653,7 +654,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
 void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   DiskBackedParts& open = parts_->open();
   parts_->set_time(now, wall_ms);
-  open.subscriptions.begin_deliveries();
+  open.credit.begin_deliveries();
   open.read_ahead.end_iteration();
   open.streams.start_reads();
   parts_->unused.end_iteration();
@@ -667,13 +668,14 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   }
   open.key_browse.end_iteration();
   open.delivery.end_iteration();
+  open.credit.end_deliveries();
   // Enforce TTLs and length limits only once the catalog is up to date. Stale settings could drop
   // messages that should be kept.
   if (parts_->catalog_loaded) {
     open.heads.end_iteration();
     open.expiry.end_iteration();
     open.length.end_iteration(
-        [&](const Queue& queue) { return open.subscriptions.awaits_group_owners(queue); });
+        now, [&](const Queue& queue) { return open.subscriptions.awaits_group_owners(queue); });
   }
   open.dead_letters.end_iteration();
   open.census.end_iteration();
@@ -693,7 +695,7 @@ bool MemoryDataCenter::has_pending_work() const {
   const bool drops = parts_->catalog_loaded &&
                      (!parts_->queues.over_length().empty() || open.expiry.has_pending_work());
   return drops || !parts_->queues.ready().empty() || open.checkpointer.has_pending_work() ||
-         open.subscriptions.has_pending_work() || open.tasks.has_pending_work() ||
+         open.credit.has_pending_work() || open.tasks.has_pending_work() ||
          open.delays.has_pending_work() || open.dead_letters.has_pending_work() ||
          open.census.has_pending_work() || !parts_->queues.discarded_backoffs().empty() ||
          open.indexer.has_pending_work() || open.key_browse.has_pending_work() ||

@@ -53,10 +53,6 @@ class MemoryDataCenter {
     /// Whether publishes are synced to disk before they are confirmed. A queue can override this
     /// default with its x-durability argument.
     bool durability_sync = true;
-    /// The maximum number of delivery bytes in flight to one router.
-    std::uint64_t peer_delivery_bytes = 512ull << 20;
-    /// The maximum number of client sessions per router.
-    std::uint64_t peer_sessions = 10'000;
     /// The number of routers in the cluster. See AwaitedRouters and AbsenceClock.
     std::size_t routers = 0;
     /// How long one unreachable router suspends the automatic deletion of queues.
@@ -144,15 +140,13 @@ class MemoryDataCenter {
   void on_consumer_command(PeerId peer, const v1::ConsumerCommand& command);
   /// Called when a router has resubscribed its consumers, except those of `pending_shards`.
   void on_consumers_resumed(PeerId peer, std::span<const std::uint32_t> pending_shards = {});
-  /// Sets the limit on delivery bytes in flight to a peer, up to `peer_delivery_bytes`.
-  void limit_deliveries(PeerId peer, std::uint64_t bytes);
-  /// Changes the options of the same names. Call only after restore().
-  void set_limits(std::uint64_t free_disk_limit, std::uint64_t peer_sessions);
+  /// Changes Options::free_disk_limit. Call only after restore().
+  void set_free_disk_limit(std::uint64_t bytes);
   /// Changes Options::routers. Requires at least one.
   void expect_routers(std::size_t routers);
   void on_settle(PeerId peer, const v1::PeerSettle& settle);
-  /// See v1::NodeDelivery.loan.
-  void on_loan_returned(PeerId peer, std::uint64_t loan);
+  void on_grant(PeerId peer, const v1::CreditGrant& grant);
+  void on_recall(PeerId peer, const v1::CreditRecall& recall);
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
   /// Records who the peer is, so that its consumers can move between nodes.
   void on_peer_up(PeerId peer, const PeerIdentity& identity);

@@ -7,13 +7,14 @@
 
 namespace segue::node {
 
-void MaxLengthEnforcer::end_iteration(const std::function<bool(const Queue&)>& awaits_owners) {
+void MaxLengthEnforcer::end_iteration(TimePoint now,
+                                      const std::function<bool(const Queue&)>& awaits_owners) {
   std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
   Queue* unfinished = nullptr;
   for (Queue* queue : queues_.over_length().take_all()) {
     if (queue->awaits_index()) continue;
     if (queue->has_consumers() &&
-        (postponed_.contains(queue->messages.id()) || awaits_owners(*queue)))
+        (postponed_.contains(queue->messages.id()) || awaits_owners(*queue) || spares(*queue, now)))
       continue;
     // Trim this queue later if this loop iteration has reached its work limit. Also wait while
     // messages are being requeued. Deliveries are paused then, and consumers may drain the excess
@@ -30,11 +31,24 @@ void MaxLengthEnforcer::end_iteration(const std::function<bool(const Queue&)>& a
   if (unfinished != nullptr) queues_.note_length(*unfinished);
 }
 
+bool MaxLengthEnforcer::spares(const Queue& queue, TimePoint now) {
+  // Without this bound, a queue that needs a grant for each delivery could grow without limit.
+  constexpr Duration kMaxDelay = std::chrono::milliseconds(200);
+  return queue.expects_grant() &&
+         now < spared_.try_emplace(queue.messages.id(), now + kMaxDelay).first->second;
+}
+
 void MaxLengthEnforcer::on_tick(TimePoint now) {
-  std::erase_if(postponed_, [&](const auto& entry) {
+  const auto check_again = [&](const auto& entry) {
     Queue* const queue = queues_.find_queue(entry.first);
     if (queue != nullptr) queues_.note_length(*queue);
     return now >= entry.second;
+  };
+  std::erase_if(postponed_, check_again);
+  // An entry that has run out must remain until its queue was trimmed.
+  std::erase_if(spared_, [&](const auto& entry) {
+    const Queue* const queue = queues_.find_queue(entry.first);
+    return check_again(entry) && (queue == nullptr || !queue->is_over_length());
   });
 }
 

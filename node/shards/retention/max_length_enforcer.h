@@ -22,18 +22,21 @@ class MaxLengthEnforcer {
 
   /// Skips the queues that have consumers, if `awaits_owners` returns true for them. The caller
   /// must pass such a queue to QueueTable::note_length() once it delivers again.
-  void end_iteration(const std::function<bool(const Queue&)>& awaits_owners);
+  void end_iteration(TimePoint now, const std::function<bool(const Queue&)>& awaits_owners);
   /// Lets the queue exceed its limits before the time `until`, if it has consumers.
   void postpone(QueueId queue, TimePoint until) { postponed_[queue] = until; }
   void on_tick(TimePoint now);
 
  private:
+  /// Returns true if the queue may keep its excess for now. See Queue::expects_grant().
+  bool spares(const Queue& queue, TimePoint now);
   void drop_head(Queue& queue, std::size_t& budget);
 
   storage::MessageStore& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   std::map<QueueId, TimePoint> postponed_;
+  std::map<QueueId, TimePoint> spared_;  // when spares() stops returning true
 };
 
 }  // namespace segue::node

@@ -12,8 +12,8 @@ namespace segue::router::mqtt {
 
 namespace {
 
-// A node counts only larger pages against the router's memory. See v1::NodeDelivery.loan.
-constexpr std::uint64_t kMinLentBytes = 4 << 10;
+// Only larger pages spend delivery credit. See v1::NodeDelivery.credit_bytes.
+constexpr std::uint64_t kMinCreditedBytes = 4 << 10;
 constexpr Duration kRetainedWait = std::chrono::seconds(2);
 constexpr Duration kRetainedRetryDelay = std::chrono::seconds(1);
 
@@ -44,7 +44,7 @@ void RetainedReader::end_wait() {
 void RetainedReader::poll() {
   if (reading_ == nullptr || context_.services.time.now < due_at_) return;
   failing_ = true;
-  discard_pages_from(std::next(scans_.begin()), kMinLentBytes);
+  discard_pages_from(std::next(scans_.begin()), kMinCreditedBytes);
   end_wait();
 }
 
@@ -72,7 +72,7 @@ void RetainedReader::discard_pages() {
 }
 
 void RetainedReader::release_memory() {
-  discard_pages_from(scans_.begin(), kMinLentBytes);
+  discard_pages_from(scans_.begin(), kMinCreditedBytes);
 }
 
 void RetainedReader::discard_pages_from(std::list<Scan>::iterator scan, std::uint64_t min_bytes) {

@@ -1,5 +1,6 @@
 #include "router/monitoring/diagnosis.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 namespace segue::router {
@@ -43,6 +44,22 @@ TEST_F(DiagnosisTest, OneRedeliveryAfterACrashIsNoLoop) {
   EXPECT_EQ(cause(), v1::Diagnosis::CAUSE_PREFETCH_LIMIT);
   traffic.set_redeliver_rate(200);
   EXPECT_EQ(cause(), v1::Diagnosis::CAUSE_REDELIVERY_LOOP);
+}
+
+TEST_F(DiagnosisTest, AWaitForMemoryNamesItsHoldersAndExplainsMoreThanAStalledConsumer) {
+  v1::ConsumerDescription stalled;
+  stalled.set_held_ms(600'000);
+  v1::ConsumerDescription waiter;
+  waiter.set_waits_for_memory(true);
+  v1::MemoryHolder& laptop = *waiter.add_memory_holders();
+  laptop.mutable_session()->set_client_name("laptop");
+  laptop.set_bytes(12 << 20);
+  add_holder("r1", stalled, holder);
+  add_holder("r2", waiter, holder);
+  add_holder("r3", stalled, holder);
+  EXPECT_EQ(cause(), v1::Diagnosis::CAUSE_ROUTER_MEMORY);
+  EXPECT_THAT(diagnose(queue, holder).text(),
+              testing::ContainsRegex("holders are laptop.* on connection r2.* with 12.* MiB"));
 }
 
 TEST_F(DiagnosisTest, GetsAndFilteredMovesAreNoConsumers) {

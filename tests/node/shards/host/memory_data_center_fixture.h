@@ -78,7 +78,9 @@ class RecordingOutput final : public PeerOutput {
     deliveries.push_back({peer, std::move(delivery), std::move(messages)});
   }
   void consumer_event(PeerId peer, v1::ConsumerEvent event) override {
-    events.emplace_back(peer, std::move(event));
+    const bool is_credit =
+        event.has_demand() || event.has_returned_credit() || event.has_credit_waits();
+    (is_credit ? credit_events : events).emplace_back(peer, std::move(event));
   }
   void queue_reply(PeerId, v1::QueueReply reply, std::vector<SharedBytes> bodies) override {
     std::vector<SeenMessage> messages;
@@ -106,6 +108,7 @@ class RecordingOutput final : public PeerOutput {
   std::vector<v1::ShardConfirm> confirms;
   std::vector<Delivered> deliveries;
   std::vector<std::pair<PeerId, v1::ConsumerEvent>> events;
+  std::vector<std::pair<PeerId, v1::ConsumerEvent>> credit_events;  // not among `events`
   std::vector<Replied> replies;
 };
 
@@ -134,6 +137,7 @@ class MemoryDataCenterTest : public ::testing::Test {
       center->add_queue(definition);
     }
     if (knows_catalog) center->end_of_catalog_load();
+    if (grants_credit) grant_unlimited_credit(kRouter, "");
   }
   /// Restarts the node with all shards as followers. Returns the ends of their logs.
   std::vector<storage::Committed> recover() {
@@ -172,11 +176,26 @@ class MemoryDataCenterTest : public ::testing::Test {
   /// Runs one loop iteration, as the reactor does.
   void run_iteration() {
     center->end_iteration(clock.now(), clock.wall_ms());
+    if (grants_credit && !output->credit_events.empty()) answer_demands();
     disk.flush();
     for (const storage::Committed& committed : disk.poll()) {
       center->on_committed(committed.shard, committed.up_to);
     }
     if (recounts) check_counts();
+  }
+  void grant_unlimited_credit(PeerId peer, const std::string& vhost) {
+    v1::CreditGrant grant;
+    grant.set_vhost(vhost);
+    grant.set_bytes(1ULL << 50);
+    grant.set_session_bytes(1ULL << 50);
+    center->on_grant(peer, grant);
+  }
+  /// Answers the node's demands as a router with unlimited memory would, and lets it deliver.
+  void answer_demands() {
+    for (const auto& [peer, event] : std::exchange(output->credit_events, {})) {
+      if (event.demand().bytes() > 0) grant_unlimited_credit(peer, event.demand().vhost());
+    }
+    center->end_iteration(clock.now(), clock.wall_ms());
   }
   /// Fails the test if the node has cached a wrong count, and then ends the recounts.
   void check_counts() {
@@ -379,6 +398,8 @@ class MemoryDataCenterTest : public ::testing::Test {
   bool knows_catalog = true;
   /// If true, each loop iteration ends with check_counts(). That is slow with many messages.
   bool recounts = false;
+  /// If false, the test must answer the demands in RecordingOutput::credit_events.
+  bool grants_credit = true;
   std::unique_ptr<RecordingOutput> output;
   std::unique_ptr<MemoryDataCenter> center;
   std::uint64_t last_batch = 0;

@@ -1,4 +1,4 @@
-#include "router/nodes/borrowed_bodies.h"
+#include "router/flow/shared_bodies.h"
 
 #include <algorithm>
 #include <string_view>
@@ -30,44 +30,38 @@ bool are_equal(const SharedBytes& one, const SharedBytes& other) {
 
 }  // namespace
 
-SharedBytes BorrowedBodies::borrow(const v1::NodeDelivery& delivery, const SharedBytes& bodies) {
-  if (bodies.empty()) {
-    returned_.push_back(delivery.loan());
-    return bodies;
-  }
+SharedBytes SharedBodies::add(const SharedBytes& bodies, std::uint64_t consumer,
+                              Reservation memory) {
+  if (bodies.empty()) return bodies;
   const std::uint64_t fingerprint = fingerprint_of(bodies.view());
-  const Loan*& similar = by_fingerprint_[fingerprint];
-  // The window of one consumer bounds its messages, so comparing them would only cost time.
-  if (similar != nullptr &&
-      (delivery.consumer() == 0 || delivery.consumer() != similar->consumer) &&
-      are_equal(similar->bodies, bodies)) {
-    returned_.push_back(delivery.loan());
+  const Entry*& similar = by_fingerprint_[fingerprint];
+  // The cap of its session bounds one consumer's messages, so comparing them would only cost time.
+  if (similar != nullptr && (consumer == 0 || consumer != similar->consumer) &&
+      are_equal(similar->bodies, bodies))
     return similar->bodies;
-  }
   // A new owner counts only the router's references. The node may be in the same process.
-  similar = &loans_.emplace_back(Loan{delivery.loan(), delivery.consumer(), fingerprint,
-                                      SharedBytes::adopt(bodies, bodies.owner()->allocated_bytes)});
+  similar = &entries_.emplace_back(
+      Entry{consumer, fingerprint, SharedBytes::adopt(bodies, bodies.owner()->allocated_bytes),
+            std::move(memory)});
   return similar->bodies;
 }
 
-std::vector<std::uint64_t> BorrowedBodies::take_returned(TimePoint now) {
-  std::size_t checks = std::min(loans_.size(), kChecksPerCall);
+void SharedBodies::release_unused(TimePoint now) {
+  std::size_t checks = std::min(entries_.size(), kChecksPerCall);
   if (now >= next_full_check_) {
     next_full_check_ = now + kFullCheckInterval;
-    checks = loans_.size();
+    checks = entries_.size();
   }
   for (; checks > 0; --checks) {
-    const Loan& loan = loans_.front();
-    if (loan.bodies.owner().use_count() > 1) {
-      loans_.splice(loans_.end(), loans_, loans_.begin());
+    const Entry& entry = entries_.front();
+    if (entry.bodies.owner().use_count() > 1) {
+      entries_.splice(entries_.end(), entries_, entries_.begin());
       continue;
     }
-    const auto listed = by_fingerprint_.find(loan.fingerprint);
-    if (listed != by_fingerprint_.end() && listed->second == &loan) by_fingerprint_.erase(listed);
-    returned_.push_back(loan.number);
-    loans_.pop_front();
+    const auto listed = by_fingerprint_.find(entry.fingerprint);
+    if (listed != by_fingerprint_.end() && listed->second == &entry) by_fingerprint_.erase(listed);
+    entries_.pop_front();
   }
-  return std::exchange(returned_, {});
 }
 
 }  // namespace segue::router

@@ -1,0 +1,108 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "common/base/size_class.h"
+#include "segue/v1/peer.pb.h"
+
+namespace segue::node {
+
+class CreditClaim;
+
+/// The delivery credit that one router has granted to this node, and the lines of the claims that
+/// wait for it. See docs/design/flow-control.md.
+///
+/// Each virtual host has *standing credit*, which its sessions may spend up to a cap. A message
+/// that does not fit waits in one of two lines. If its session holds no message of the same size
+/// class, it waits in the virtual host's line, for which this object sends a demand to the router.
+/// Otherwise it waits in its session's line until the client has read more.
+///
+/// Reactor thread only.
+class LinkCredit {
+ public:
+  LinkCredit() = default;
+  LinkCredit(const LinkCredit&) = delete;
+  LinkCredit& operator=(const LinkCredit&) = delete;
+
+  /// Gives the credit to waiting claims, and wakes them.
+  void on_grant(const v1::CreditGrant& grant);
+  void on_recall(const v1::CreditRecall& recall);
+  /// Wakes the claims whose sessions have room again. Call once per loop iteration, before the
+  /// deliveries.
+  void begin_deliveries();
+  bool has_pending_work() const { return !changed_sessions_.empty() || has_events(); }
+  /// Ends the waits for messages that are gone, and returns unused grants. Call every 100 ms.
+  void on_tick();
+
+  bool has_events() const { return !events_.empty() || !changed_hosts_.empty(); }
+  /// Returns the demands and returns for the router. Call after the deliveries.
+  std::vector<v1::ConsumerEvent> take_events();
+
+ private:
+  friend class CreditClaim;
+
+  /// Claims by their tickets, and therefore in the order in which they began to wait.
+  using Line = std::map<std::uint64_t, CreditClaim*>;
+  struct Credit {
+    std::uint64_t grant = 0;  // see v1::CreditGrant.id
+    std::uint64_t bytes = 0;
+  };
+  struct HostLine {
+    Line claims;
+    std::uint64_t bytes = 0;           // that all of the claims want
+    std::uint64_t demand = 0;          // the number of the unanswered demand, or 0
+    std::uint64_t demanded_bytes = 0;  // see v1::CreditDemand.bytes
+    int ticks = 0;                     // since the line was last empty
+
+    /// Returns true if the router needs more than a round trip to serve the line.
+    bool is_slow() const { return ticks >= 2; }
+  };
+  /// A virtual host.
+  struct Host {
+    std::string name;
+    Credit standing;
+    std::uint64_t session_cap = 0;  // see v1::CreditGrant.session_bytes
+    BySizeClass<HostLine> lines;
+    std::size_t claims = 0;
+    bool is_changed = false;  // listed in `changed_hosts_`
+  };
+  /// A client's session at the router.
+  struct Session {
+    std::uint64_t id = 0;
+    std::uint64_t sent_bytes = 0;  // that have not left the router yet
+    /// The same by size class, plus the bytes that claims await from the router or have been given.
+    BySizeClass<std::uint64_t> claimed_bytes{};
+    BySizeClass<Line> lines;
+    Line woken;  // the claims from `lines` that may try again in this loop iteration
+    std::size_t claims = 0;
+    bool is_changed = false;  // listed in `changed_sessions_`
+  };
+
+  Host& host_of(std::string_view name);
+  /// Gives `credit` to the first claims of `line`, as far as it reaches, and wakes them.
+  static void distribute(HostLine& line, Credit& credit);
+  void wake_claims(Session& session);
+  void update_demand(Host& host, SizeClass size_class);
+  /// Sends v1::CreditWaits.
+  void report_waits();
+  void give_back(const Credit& credit);
+  void note_change(Host& host);
+  void note_change(Session& session);
+
+  std::map<std::string, Host, std::less<>> hosts_;
+  std::unordered_map<std::uint64_t, Session> sessions_;
+  Line allowed_;  // the claims that have been given credit, and have not spent it
+  std::vector<Host*> changed_hosts_;
+  std::vector<std::uint64_t> changed_sessions_;
+  std::vector<v1::ConsumerEvent> events_;
+  std::uint64_t last_ticket_ = 0;
+  std::uint64_t last_reported_ticket_ = 0;  // `last_ticket_` at the previous report_waits()
+  std::uint64_t last_demand_ = 0;
+  std::uint64_t ticks_ = 0;
+};
+
+}  // namespace segue::node

@@ -1,0 +1,103 @@
+"""Busy, slow and stalled clients do not starve the others. Uses default settings and real sockets."""
+
+import contextlib
+import random
+import re
+import threading
+
+import pytest
+from pika import spec
+
+from amqp_client import Connection
+from cluster import eventually
+from monitoring import Scrape
+
+pytestmark = pytest.mark.slow
+
+KIB, MIB = 1 << 10, 1 << 20
+
+
+@pytest.fixture
+def connect():
+    """Returns a function that opens a channel on a new connection, which reads its socket only when asked."""
+    with contextlib.ExitStack() as stack:
+        def open_channel(cluster, **handshake):
+            connection = Connection(cluster.address(listener="amqp"), **handshake)
+            stack.callback(connection.disconnect)
+            return connection.channel()
+
+        yield open_channel
+
+
+def store(channel, queue, bodies):
+    """Declares the queue, and returns once it has the messages."""
+    channel.declare(queue)
+    for body in bodies:
+        channel.publish(queue, body)
+    channel.declare(queue, passive=True)
+
+
+@contextlib.contextmanager
+def busy_workers(channels, queue):
+    """Lets each channel consume without a prefetch limit, and finish 20 jobs a second."""
+    stop = threading.Event()
+
+    def work(channel):
+        channel.consume(queue)
+        while not stop.wait(0.05):
+            channel.ack(channel.receive().method.delivery_tag)
+
+    threads = [threading.Thread(target=work, args=(channel,)) for channel in channels]
+    for thread in threads:
+        thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        for thread in threads:
+            thread.join()
+
+
+@pytest.mark.separate_processes
+@pytest.mark.parametrize("nodes", [3, 8])
+def test_busy_workers_do_not_hold_up_a_large_message(make_cluster, connect, nodes):
+    cluster = make_cluster(nodes=nodes, production_defaults=True, settings={"shards": 1})
+    publisher = connect(cluster)
+    store(publisher, "jobs", [random.randbytes(10 * KIB)] * 11000)
+    with busy_workers([connect(cluster) for _ in range(4)], "jobs"):
+        eventually(lambda: publisher.ready("jobs") < 10000)
+        bodies = [random.randbytes(12 * MIB), *[b"small"] * 50]
+        store(publisher, "reports", bodies)
+        reader = connect(cluster)
+        reader.consume("reports", no_ack=True)
+        assert [reader.receive().body == body for body in bodies] == [True] * len(bodies)
+        assert publisher.ready("jobs") > 0
+
+
+def test_a_wait_for_memory_is_reported_and_ends_with_its_message(make_cluster, connect):
+    cluster = make_cluster(nodes=1, production_defaults=True)
+    publisher, body = connect(cluster), random.randbytes(15 * MIB)
+    for number in range(6):
+        store(publisher, f"film{number}", [bytes([number]) + body])
+        connect(cluster, product="laptop").consume(f"film{number}")
+        eventually(lambda: publisher.ready(f"film{number}") == 0)
+    store(publisher, "reports", [body])
+    reader = connect(cluster)
+    reader.consume("reports", no_ack=True)
+
+    def diagnosis():
+        found = cluster.get("queues/%2F/reports/diagnosis")
+        return found["cause"] == "router_memory" and found["text"]
+
+    assert len(re.findall(r"laptop.*? on connection r1\S+ with 15", eventually(diagnosis))) == 3
+    states = [(one["state"], one.get("throttle_reason")) for one in cluster.get("connections")]
+    assert states.count(("flow", "delivery_memory")) == 1
+    assert Scrape(cluster, "r1")("segue_router_delivery_wait_seconds") > 0
+
+    # Smaller messages of other queues do not wait.
+    store(publisher, "orders", [b"small", random.randbytes(MIB)])
+    assert [len(publisher.get("orders").body) for _ in range(2)] == [5, MIB]
+    publisher.call(spec.Queue.Purge(queue="reports"))
+    store(publisher, "reports", [b"after the purge"])
+    assert reader.receive().body == b"after the purge"
+    assert "session_shed" not in cluster.log("r1")
