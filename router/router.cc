@@ -92,7 +92,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         lookup(router_id, incarnation, catalog, leaders),
         usage(catalog, nodes, node_requests, time),
         publish(config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
-                catalog, usage, routes, sessions, time, audit, log),
+                catalog, usage, routes, sessions, budget, time, audit, log),
         delivery(config.limits, shares.partition_subscriptions(), config.timeouts.request, catalog,
                  routes, sessions, node_requests, delivery_memory, time, log),
         memory(shares, sessions, delivery, delivery_memory, publish.shards(), time, log),
@@ -101,23 +101,23 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
               [this](const v1::RouterQuery& query) { return answer(query); }),
         queues(lookup, node_requests, delivery, routes, peers),
         gets(lookup, delivery.gets(), publish, sessions, time),
-        lists(lookup, node_requests, usage, sessions),
+        lists(lookup, node_requests, usage, sessions, budget),
         report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, sessions, time),
         cluster(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
                 topology, report),
         local_clients(incarnation, catalog, sessions, delivery, memory, publish.stats(), report,
                       time),
-        connections(catalog, sessions, peers, report),
+        connections(catalog, sessions, peers, report, budget),
         history(router_id, catalog, nodes, node_requests, sessions, time,
                 [this] { return report.report(); }),
         traces(config.mqtt.exchange, publish.traces(), catalog, sessions, peers, nodes,
                node_requests, random, time),
         explainer(config.mqtt.exchange, catalog, sessions),
-        attention(lookup, leaders, node_requests, peers, sessions, time),
+        attention(lookup, leaders, node_requests, peers, sessions, budget, time),
         requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions,
                  {topology, queues, gets, delivery, lists, cluster, connections, history, traces,
                   explainer, attention},
-                 audit),
+                 budget, audit),
         exclusive(lookup, catalog_requests, sessions, time, log),
         departed(router_id, config.timeouts, catalog, nodes, catalog_requests, time, log),
         authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
@@ -227,6 +227,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
 
   std::function<void()> members_listener = [] {};
   LoopTime time;
+  /// The CPU time of one loop iteration for routing and for the permission checks of requests.
+  RoutingBudget budget;
   /// Set when a node goes down, which can queue new outgoing frames. Tells end_iteration() to flush
   /// again so that they are sent.
   bool node_went_down = false;

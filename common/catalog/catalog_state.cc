@@ -151,9 +151,8 @@ void CatalogState::load(const v1::CatalogEntry& part, const CatalogState& curren
 }
 
 void CatalogState::replace(CatalogState loaded) {
-  // The policies and users have counters that must keep growing.
+  // The policies have counters that must keep growing.
   loaded.policies_.succeed(policies_);
-  loaded.users_.add_work(users_.work());
   const CatalogState previous = std::exchange(*this, std::move(loaded));
   previous_ = &previous;
   for (Listener* listener : listeners_.all) listener->on_reset();

@@ -166,7 +166,7 @@ bool Users::may_enter(std::string_view user, std::string_view vhost) const {
 }
 
 Pattern::Match Users::match(std::string_view user, std::string_view vhost, Right right,
-                            std::string_view name) const {
+                            std::string_view name, std::int64_t& work) const {
   if (is_administrator(user)) return Pattern::Match::kYes;
   const Permission* const found = permission(user, vhost);
   if (found == nullptr) return Pattern::Match::kNo;
@@ -174,9 +174,9 @@ Pattern::Match Users::match(std::string_view user, std::string_view vhost, Right
                                           : right == Right::kWrite   ? found->write
                                                                      : found->read;
   if (!pattern) return Pattern::Match::kNo;
-  Pattern::Work work;
-  const Pattern::Match result = pattern->match(name.substr(0, kMatchedNameBytes), work);
-  work_ += work.total;
+  Pattern::Work matching;
+  const Pattern::Match result = pattern->match(name.substr(0, kMatchedNameBytes), matching);
+  work += matching.total;
   return result;
 }
 
@@ -205,7 +205,8 @@ bool Users::restricts_topics(std::string_view user, std::string_view vhost,
 
 bool Users::may_use_topic(std::string_view user, std::string_view vhost, Right right,
                           std::string_view exchange, std::string_view key,
-                          std::string_view client_id, ClientPatterns& cache) const {
+                          std::string_view client_id, ClientPatterns& cache,
+                          std::int64_t& work) const {
   const auto found = users_.find(user);
   if (found == users_.end()) return false;
   const TopicPatterns* const topic = topic_patterns(found->second, vhost, exchange);
@@ -217,7 +218,7 @@ bool Users::may_use_topic(std::string_view user, std::string_view vhost, Right r
   if (!client_id.empty() && !granted.per_client.empty()) {
     ClientPattern& own = cache[right == Right::kWrite ? 0 : 1];
     std::string expanded = expand_variables(granted.per_client, user, vhost, client_id);
-    work_ += static_cast<std::int64_t>(expanded.size());
+    work += static_cast<std::int64_t>(expanded.size());
     if (expanded.size() > Pattern::kMaxBytes) return false;
     if (expanded != own.expanded) {
       const Result<Pattern> small = Pattern::compile_small(expanded);
@@ -226,9 +227,9 @@ bool Users::may_use_topic(std::string_view user, std::string_view vhost, Right r
     if (!own.pattern) return false;
     pattern = &*own.pattern;
   }
-  Pattern::Work work;
-  const Pattern::Match result = pattern->match(key, work);
-  work_ += work.total;
+  Pattern::Work matching;
+  const Pattern::Match result = pattern->match(key, matching);
+  work += matching.total;
   return result == Pattern::Match::kYes;
 }
 

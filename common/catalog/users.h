@@ -58,33 +58,24 @@ class Users {
   bool is_administrator(std::string_view user) const;
   /// Returns true if the user may open a session in the virtual host.
   bool may_enter(std::string_view user, std::string_view vhost) const;
-  /// Returns true if the user has `right` on the queue or exchange `name`.
-  bool may(std::string_view user, std::string_view vhost, Right right,
-           std::string_view name) const {
-    return match(user, vhost, right, name) == Pattern::Match::kYes;
-  }
-  /// Like may(), but also reports a pattern that reached the backtracking limit, which grants
-  /// nothing.
+  /// Returns whether the user has `right` on the queue or exchange `name`. A pattern that reaches
+  /// the backtracking limit grants nothing. Adds the cost to `work` (see Pattern::Work).
   Pattern::Match match(std::string_view user, std::string_view vhost, Right right,
-                       std::string_view name) const;
+                       std::string_view name, std::int64_t& work) const;
   /// Returns false if a topic permission for the exchange forbids publishing (kWrite) or binding
   /// (kRead) with `key`. The caller must check that the exchange is a topic exchange.
   ///
   /// Unless `client_id` is empty, it replaces {client_id}, and `cache` keeps the compiled pattern.
+  /// Adds the cost to `work`.
   bool may_use_topic(std::string_view user, std::string_view vhost, Right right,
                      std::string_view exchange, std::string_view key, std::string_view client_id,
-                     ClientPatterns& cache) const;
+                     ClientPatterns& cache, std::int64_t& work) const;
   /// Returns true if a topic permission keeps the user from publishing to the exchange with some
   /// key.
   bool restricts_topics(std::string_view user, std::string_view vhost,
                         std::string_view exchange) const;
   /// Returns a hash that changes whenever the user's rights in the virtual host may have changed.
   std::size_t rights_hash(std::string_view user, std::string_view vhost) const;
-  /// Returns the Pattern::Work::total of all permission checks so far. A caller that checks many
-  /// names watches its growth, and continues in a later loop iteration if it is large.
-  std::int64_t work() const { return work_; }
-  /// Adds the work of a permission check that was made elsewhere.
-  void add_work(std::int64_t work) const { work_ += work; }
 
  private:
   struct Permission {
@@ -116,7 +107,6 @@ class Users {
                                              std::string_view exchange);
 
   std::map<std::string, User, std::less<>> users_;
-  mutable std::int64_t work_ = 0;
 };
 
 }  // namespace segue

@@ -36,7 +36,7 @@ const std::string& sample_generated_name() {
 }
 
 // Limits the permission checks for the extra routing keys of one message to about 20 ms.
-constexpr std::int64_t kMaxExtraKeysWork = 2'000'000;
+constexpr std::uint64_t kMaxExtraKeysWork = 2'000'000;
 
 Status refused(std::string text) {
   return Status(Code::kAccessRefused, std::move(text));
@@ -287,9 +287,9 @@ Status check_binding(const CatalogState& catalog, const Rights& user, const std:
 
 /// Checks that a user who is not anonymous may publish to the header's exchange and routing keys.
 Status check_route(const CatalogState& catalog, const Principal& principal,
-                   const std::string& vhost, const v1::MessageHeader& header) {
-  const Rights user(catalog.users(), principal);
-  const Users& users = catalog.users();
+                   const std::string& vhost, const v1::MessageHeader& header,
+                   RoutingBudget& budget) {
+  const Rights user(catalog.users(), principal, &budget);
   PermissionCheck rights(user, vhost);
   const std::string& exchange = header.exchange();
   const auto check_key = [&](const std::string& key) {
@@ -310,9 +310,9 @@ Status check_route(const CatalogState& catalog, const Principal& principal,
   }
   if (!exchange.empty()) SEGUE_RETURN_IF_ERROR(rights.exchange(Right::kWrite, exchange).status());
   SEGUE_RETURN_IF_ERROR(check_key(header.routing_key()));
-  const std::int64_t work_limit = users.work() + kMaxExtraKeysWork;
+  const std::uint64_t work_limit = budget.spent() + kMaxExtraKeysWork;
   for (const std::string& key : header.extra_routing_keys()) {
-    if (users.work() > work_limit) {
+    if (budget.spent() > work_limit) {
       return refused(
           fmt::format("the write pattern of user {} is too expensive for {} extra routing "
                       "keys; send fewer, or simplify it",
@@ -378,9 +378,10 @@ Status check_api_access(const Users& users, const Principal& principal) {
 
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
                                              const Principal& principal, const std::string& vhost,
-                                             const v1::MessageHeader& header) {
+                                             const v1::MessageHeader& header,
+                                             RoutingBudget& budget) {
   Status status =
-      principal.name.empty() ? Status() : check_route(catalog, principal, vhost, header);
+      principal.name.empty() ? Status() : check_route(catalog, principal, vhost, header, budget);
   if (status.is_ok() && !header.properties().user_id().empty())
     status = check_user_id(catalog.users(), principal, header);
   if (status.is_ok()) return nullptr;
@@ -390,8 +391,9 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
 }
 
 bool remove_untrusted_history(const Users& users, const Principal& principal,
-                              const std::string& vhost, v1::MessageHeader& header) {
-  const Rights user(users, principal);
+                              const std::string& vhost, v1::MessageHeader& header,
+                              RoutingBudget& budget) {
+  const Rights user(users, principal, &budget);
   if (user.is_anonymous() || header.properties().headers().empty()) return false;
   auto& fields = *header.mutable_properties()->mutable_headers();
   const std::size_t before = fields.size();
@@ -408,16 +410,16 @@ bool remove_untrusted_history(const Users& users, const Principal& principal,
 }
 
 Status check_read_access(const Users& users, const Principal& principal,
-                         const v1::QueueDefinition& queue) {
-  const Rights user(users, principal);
+                         const v1::QueueDefinition& queue, RoutingBudget* budget) {
+  const Rights user(users, principal, budget);
   SEGUE_RETURN_IF_ERROR(check_unexpired(principal));
   return PermissionCheck(user, queue.vhost()).queue(Right::kRead, queue.name()).status();
 }
 
 Status check_subscription(const CatalogState& catalog, const Principal& principal,
                           const std::string& vhost, const std::string& exchange,
-                          const std::string& key) {
-  const Rights user(catalog.users(), principal);
+                          const std::string& key, RoutingBudget& budget) {
+  const Rights user(catalog.users(), principal, &budget);
   SEGUE_RETURN_IF_ERROR(PermissionCheck(user, vhost).exchange(Right::kRead, exchange).status());
   return check_topic(catalog, user, vhost, Right::kRead, exchange, key);
 }
@@ -446,8 +448,8 @@ bool Visibility::policies() const {
 }
 
 Status check_request(const CatalogState& catalog, const Principal& principal,
-                     const std::string& vhost, const v1::Request& request) {
-  const Rights user(catalog.users(), principal);
+                     const std::string& vhost, const v1::Request& request, RoutingBudget& budget) {
+  const Rights user(catalog.users(), principal, &budget);
   if (const v1::QueueDeclare& declare = request.queue_declare();
       is_internal_queue(declare.name()) && !declare.passive() &&
       !user.may_use_internal(declare.name())) {

@@ -13,7 +13,8 @@ namespace segue::router {
 
 // Permission checks against the current catalog or a token. An anonymous session (empty
 // user name, opened while the cluster had no users) may do everything. A failed check returns
-// ACCESS_REFUSED.
+// ACCESS_REFUSED. A check spends its CPU time from `budget`, but finishes even if that is
+// exhausted.
 
 /// Checks that the user may open a session in the virtual host. Any existing user may have a
 /// management session without one, for which `vhost` is empty. A monitoring user's `management`
@@ -24,7 +25,7 @@ Status check_vhost_access(const Users& users, const Principal& user, const std::
 Status check_api_access(const Users& users, const Principal& user);
 /// Checks that the user has the permissions that `request` needs.
 Status check_request(const CatalogState& catalog, const Principal& user, const std::string& vhost,
-                     const v1::Request& request);
+                     const v1::Request& request, RoutingBudget& budget);
 /// Checks that the user may publish a message with this header. Returns null if so. Otherwise
 /// returns the error in Route::status.
 ///
@@ -33,25 +34,27 @@ Status check_request(const CatalogState& catalog, const Principal& user, const s
 /// import such messages. See also Dialect::strict_user_id.
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const Principal& user,
                                              const std::string& vhost,
-                                             const v1::MessageHeader& header);
+                                             const v1::MessageHeader& header,
+                                             RoutingBudget& budget);
 /// Removes the dead-letter headers that could make `segue move` send the message to a queue to
 /// which its publisher may not write, and a delivery count that such a publisher has set. Returns
 /// true if it removed any.
 bool remove_untrusted_history(const Users& users, const Principal& user, const std::string& vhost,
-                              v1::MessageHeader& header);
+                              v1::MessageHeader& header, RoutingBudget& budget);
 /// Checks that the user may receive and settle the queue's messages.
 Status check_read_access(const Users& users, const Principal& user,
-                         const v1::QueueDefinition& queue);
+                         const v1::QueueDefinition& queue, RoutingBudget* budget = nullptr);
 /// Checks that the user may receive the exchange's messages through a binding with this key.
 Status check_subscription(const CatalogState& catalog, const Principal& user,
                           const std::string& vhost, const std::string& exchange,
-                          const std::string& key);
+                          const std::string& key, RoutingBudget& budget);
 
 /// Decides which names may be revealed to a user. The arguments must outlive this object.
 class Visibility {
  public:
-  Visibility(const CatalogState& catalog, const Principal& user, const std::string& vhost)
-      : catalog_(catalog), user_(catalog.users(), user), vhost_(vhost) {}
+  Visibility(const CatalogState& catalog, const Principal& user, const std::string& vhost,
+             RoutingBudget* budget = nullptr)
+      : catalog_(catalog), user_(catalog.users(), user, budget), vhost_(vhost) {}
 
   /// Returns true for administrators, monitoring users and anonymous sessions.
   bool everything() const;

@@ -284,32 +284,33 @@ Status SessionCore::check_vhost(const std::string& name) const {
 
 // ---- open sessions
 
-void SessionCore::request(Session& session, v1::Request& request) {
+std::uint64_t SessionCore::request(Session& session, v1::Request& request) {
   // Once there is a catalog, the client must log in, because that catalog may list users.
   if (session.status_only() &&
       (catalog_.ready() || !(request.has_cluster_status() || request.has_shard_status()))) {
-    return close_without_catalog(session);
+    close_without_catalog(session);
+    return 0;
   }
   RoutingScheduler& scheduler = paths_.publish.scheduler();
-  // Charges the permission checks to the budget. Returns kRetryLater if they end the session's
-  // turn.
-  const auto handle = [this, &session, &scheduler](v1::Request& next) {
-    const std::int64_t before = catalog_.state().users().work();
+  const RoutingBudget& budget = scheduler.budget();
+  // Returns kRetryLater if the permission checks end the session's turn.
+  const auto handle = [this, &session, &budget](v1::Request& next) {
+    const std::uint64_t before = budget.spent();
     paths_.request.on_request(session, next);
-    const std::int64_t work = catalog_.state().users().work() - before;
-    scheduler.budget().spend(static_cast<std::uint64_t>(work));
-    return work != 0 && scheduler.budget().exhausted() ? Step::kRetryLater : Step::kDone;
+    return budget.spent() != before && budget.exhausted() ? Step::kRetryLater : Step::kDone;
   };
   if (!scheduler.is_waiting(session)) {
+    const std::uint64_t before = budget.spent();
     // An empty task makes the session's further requests take turns with the other sessions.
     if (handle(request) == Step::kRetryLater)
       scheduler.defer(session, 0, [] { return Step::kDone; });
-    return;
+    return budget.spent() - before;
   }
   const std::size_t bytes = request.SpaceUsedLong();
   scheduler.defer(session, bytes, [handle, held = std::move(request), handled = false]() mutable {
     return std::exchange(handled, true) ? Step::kDone : handle(held);
   });
+  return 0;
 }
 
 void SessionCore::settle(Session& session, const v1::Settle& settle) {

@@ -84,13 +84,14 @@ class SessionCore {
   const v1::UserDefinition* account_of(const Session& session) const {
     return rights_of(session).account();
   }
-  Rights rights_of(const Session& session) const {
-    return {catalog_.state().users(), session.principal()};
+  Rights rights_of(const Session& session, RoutingBudget* budget = nullptr) const {
+    return {catalog_.state().users(), session.principal(), budget};
   }
   /// Returns the log for reads and refusals that only a protocol knows of.
   AuditLog& audit() const { return paths_.audit; }
-  /// Requests and settles wait until the session's earlier publishes have been routed.
-  void request(Session& session, v1::Request& request);
+  /// Requests and settles wait until the session's earlier publishes have been routed. Returns
+  /// the CPU time that the request has taken so far (see RoutingBudget).
+  std::uint64_t request(Session& session, v1::Request& request);
   /// Returns false while the router is stopping, because the client can resend after reconnecting.
   /// A management session cannot resend, and may finish its request.
   bool accepts_publishes(const Session& session) const {
@@ -108,9 +109,9 @@ class SessionCore {
   TraceTable& traces() const { return paths_.publish.traces(); }
   const VhostUsage& vhost_usage() const { return paths_.publish.usage(); }
   /// Returns the error that a message with this header is certain to be rejected with, if any.
-  std::optional<v1::Error> check_publish(const Session& session,
-                                         const v1::MessageHeader& header) const {
-    std::optional<v1::Error> error = paths_.publish.check_header(session, header);
+  std::optional<v1::Error> check_publish(const Session& session, const v1::MessageHeader& header,
+                                         RoutingBudget& budget) const {
+    std::optional<v1::Error> error = paths_.publish.check_header(session, header, budget);
     if (error) paths_.publish.audit_rejection(session, *error);
     return error;
   }

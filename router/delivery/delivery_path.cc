@@ -466,19 +466,18 @@ void DeliveryPath::recheck_access() {
     for (const auto& [session, state] : consumers_.sessions()) list_readers(session, state);
     for (const auto& [session, gets] : gets_.all()) list_readers(session, gets);
   }
-  const Users& users = catalog_.state().users();
   for (RoutingBudget budget; !unchecked_.empty() && !budget.exhausted(); unchecked_.pop_front()) {
-    const std::int64_t before = users.work();
-    recheck_access(unchecked_.front());
-    budget.spend(kRecheckWork + static_cast<std::uint64_t>(users.work() - before));
+    recheck_access(unchecked_.front(), budget);
+    budget.spend(kRecheckWork);
   }
 }
 
-void DeliveryPath::recheck_access(const Reader& reader) {
+void DeliveryPath::recheck_access(const Reader& reader, RoutingBudget& budget) {
   Session* const session = sessions_.find(reader.session);
   const v1::QueueDefinition* const queue = catalog_.state().find_queue(reader.queue);
   if (session == nullptr || queue == nullptr) return;
-  const Status allowed = check_read_access(catalog_.state().users(), session->principal(), *queue);
+  const Status allowed =
+      check_read_access(catalog_.state().users(), session->principal(), *queue, &budget);
   if (allowed) return;
   // The protocol has no frame that withdraws a message fetched with Get.
   if (!reader.consumer) return session->close(allowed);

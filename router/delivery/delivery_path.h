@@ -164,7 +164,7 @@ class DeliveryPath {
 
   void list_readers(SessionId session, const SessionConsumers& state);
   void list_readers(SessionId session, const GetDeliveries& gets);
-  void recheck_access(const Reader& reader);
+  void recheck_access(const Reader& reader, RoutingBudget& budget);
 
   LimitsConfig limits_;
   const std::uint64_t max_partition_subscriptions_;

@@ -15,7 +15,7 @@ namespace {
 constexpr std::size_t kAttentionStep = 250;
 /// These limit the memory of a result, and the time for selecting one user's part of it.
 constexpr std::size_t kMaxFindings = 10'000;
-constexpr std::int64_t kMaxFindingsWork = 300'000;  // of Users::work(), about 3 ms
+constexpr std::uint64_t kMaxFindingsWork = 300'000;  // about 3 ms
 constexpr std::uint32_t kMaxListedFindings = 1000;
 constexpr int kAnswersAtOnce = 4;
 
@@ -153,13 +153,13 @@ void QueueAttention::answer(const RequestContext& context, const v1::ListAttenti
   result.set_partial(scan_.partial);
   result.set_age_ms(
       static_cast<std::uint64_t>((time_.now - scan_.started) / std::chrono::milliseconds(1)));
-  const std::int64_t work_limit = catalog.users().work() + kMaxFindingsWork;
+  const std::uint64_t work_limit = budget_.spent() + kMaxFindingsWork;
   for (const auto& [order, finding] : scan_.findings) {
-    if (catalog.users().work() > work_limit) {
+    if (budget_.spent() > work_limit) {
       result.set_partial(true);
       break;
     }
-    const Visibility visible(catalog, session->principal(), finding.vhost());
+    const Visibility visible(catalog, session->principal(), finding.vhost(), &budget_);
     if (catalog.find_queue(std::get<QueueId>(order)) == nullptr ||
         !visible.vhost(finding.vhost()) || !visible.queue(finding.name()))
       continue;

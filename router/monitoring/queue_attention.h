@@ -22,12 +22,14 @@ class QueueAttention {
  public:
   /// The references must outlive this object.
   QueueAttention(const QueueLookup& lookup, const ShardLeaders& leaders, NodeRequests& nodes,
-                 RouterPeers& peers, SessionTable& sessions, const LoopTime& time)
+                 RouterPeers& peers, SessionTable& sessions, RoutingBudget& budget,
+                 const LoopTime& time)
       : lookup_(lookup),
         leaders_(leaders),
         nodes_(nodes),
         peers_(peers),
         sessions_(sessions),
+        budget_(budget),
         time_(time) {}
 
   /// Replies at once if there is a recent result, and otherwise after a scan.
@@ -67,6 +69,7 @@ class QueueAttention {
   NodeRequests& nodes_;
   RouterPeers& peers_;
   SessionTable& sessions_;
+  RoutingBudget& budget_;
   const LoopTime& time_;
   Scan scan_;
   std::deque<std::pair<RequestContext, v1::ListAttention>> waiting_;

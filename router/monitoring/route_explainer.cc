@@ -54,7 +54,7 @@ class RouteExplainer::Explanation {
 
   /// Returns kRetryLater if the budget ran out. Otherwise sends the reply.
   Step advance(const Principal& user) {
-    const Visibility visible(state_, user, context.vhost());
+    const Visibility visible(state_, user, context.vhost(), &budget_);
     for (; next_ < route_.steps_size(); ++next_) {
       if (budget_.exhausted()) return Step::kRetryLater;
       const v1::RouteStep::Via via = route_.steps(next_).via();
@@ -62,9 +62,7 @@ class RouteExplainer::Explanation {
           via == v1::RouteStep::VIA_PUBLISH || via == v1::RouteStep::VIA_DEAD_LETTER;
       if (is_entry && (is_filter() ? follow_filter() : follow_exchange()) == Step::kRetryLater)
         return Step::kRetryLater;
-      const std::int64_t before = state_.users().work();
       if (complete_step(visible) == Step::kRetryLater) return Step::kRetryLater;
-      budget_.spend(static_cast<std::uint64_t>(state_.users().work() - before));
     }
     v1::Reply reply;
     *reply.mutable_explain_route_ok() = std::move(route_);
@@ -318,8 +316,7 @@ RouteExplainer::RouteExplainer(std::string mqtt_exchange, CatalogView& catalog,
 
 RouteExplainer::~RouteExplainer() = default;
 
-Status RouteExplainer::translate_topic(const RequestContext& context,
-                                       v1::MessageHeader& header) const {
+Status RouteExplainer::translate_topic(const RequestContext& context, v1::MessageHeader& header) {
   const std::string& topic = header.properties().mqtt().topic();
   SEGUE_RETURN_IF_ERROR(check_topic_filter(topic));
   header.set_exchange(mqtt_exchange_);
@@ -327,7 +324,7 @@ Status RouteExplainer::translate_topic(const RequestContext& context,
   v1::Request translated;
   *translated.mutable_explain_route() = header;
   return check_request(catalog_.state(), sessions_.find(context.session())->principal(),
-                       context.vhost(), translated);
+                       context.vhost(), translated, budget_);
 }
 
 void RouteExplainer::explain(const RequestContext& context, v1::MessageHeader header) {

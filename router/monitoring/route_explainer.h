@@ -28,7 +28,7 @@ class RouteExplainer {
   class Explanation;
 
   /// Gives a header that names only an MQTT topic the exchange and the key of that topic.
-  Status translate_topic(const RequestContext& context, v1::MessageHeader& header) const;
+  Status translate_topic(const RequestContext& context, v1::MessageHeader& header);
   void run();
 
   const std::string mqtt_exchange_;

@@ -117,13 +117,13 @@ void TraceRequests::finish_one(const std::shared_ptr<Collection>& collection) {
 }
 
 void TraceRequests::hide_forbidden(const RequestContext& context, v1::TraceOk& output) const {
-  const Users& users = catalog_.state().users();
-  const Rights user(users, sessions_.find(context.session())->principal());
-  const std::string& vhost = context.vhost();
   // An expensive permission pattern must not stall the router, so the remaining events are dropped.
-  const std::int64_t work_limit = users.work() + 2'000'000;
+  RoutingBudget budget(2'000'000);
+  const Rights user(catalog_.state().users(), sessions_.find(context.session())->principal(),
+                    &budget);
+  const std::string& vhost = context.vhost();
   const auto is_forbidden = [&](const v1::TraceEvent& event) {
-    if (users.work() > work_limit) {
+    if (budget.exhausted()) {
       output.set_dropped(output.dropped() + 1);
       return true;
     }

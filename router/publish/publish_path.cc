@@ -129,8 +129,8 @@ std::uint64_t message_cost(const MessageBatch& batch, std::uint32_t message) {
 
 PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes,
                          Duration shard_timeout, CatalogView& catalog, VhostUsage& usage,
-                         ShardRoutes& routes, SessionTable& sessions, const LoopTime& time,
-                         AuditLog& audit, Logger& log)
+                         ShardRoutes& routes, SessionTable& sessions, RoutingBudget& budget,
+                         const LoopTime& time, AuditLog& audit, Logger& log)
     : limits_(limits),
       max_fan_out_bytes_(max_fan_out_bytes),
       shard_timeout_ms_(static_cast<std::uint32_t>(
@@ -141,7 +141,8 @@ PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_b
       time_(time),
       audit_(audit),
       log_(log),
-      partitions_(catalog, routes, shard_timeout, time, *this, log) {}
+      partitions_(catalog, routes, shard_timeout, time, *this, log),
+      scheduler_(budget) {}
 
 PublishLedger::Options PublishPath::ledger_options(const Session::Identity& identity) const {
   PublishLedger::Options options;
@@ -156,9 +157,11 @@ PublishLedger::Options PublishPath::ledger_options(const Session::Identity& iden
 // ---- incoming batches
 
 std::optional<v1::Error> PublishPath::check_header(const Session& session,
-                                                   const v1::MessageHeader& header) const {
+                                                   const v1::MessageHeader& header,
+                                                   RoutingBudget& budget) const {
   const std::string& vhost = session.identity().vhost;
-  if (const auto refusal = publish_refusal(catalog_.state(), session.principal(), vhost, header)) {
+  if (const auto refusal =
+          publish_refusal(catalog_.state(), session.principal(), vhost, header, budget)) {
     return make_error(refusal->status, header.exchange());
   }
   if (!header.direct_queue().empty()) return bad_property(header.properties());
@@ -474,7 +477,6 @@ Step PublishPath::read_headers(Incoming& incoming) {
   incoming.headers.reserve(headers.size());
   const std::string& vhost = incoming.session.identity().vhost;
   const std::uint64_t max_bytes = incoming.session.identity().max_header_bytes;
-  const Users& users = catalog_.state().users();
   RoutingBudget& budget = scheduler_.budget();
   // Set if the previous header's result depends only on these fields.
   std::optional<RoutingFields> previous;
@@ -514,11 +516,9 @@ Step PublishPath::read_headers(Incoming& incoming) {
                                          i));
       return Step::kRetryLater;
     }
-    const std::int64_t work_before = users.work();
     const Step routed = route_header(incoming, header);
     // Charged afterwards, so that a large header cannot keep its own walk from making progress.
     budget.spend(RoutingBudget::header_work(cached || header.too_large ? 0 : headers[i].size()));
-    budget.spend(static_cast<std::uint64_t>(users.work() - work_before));
     if (routed == Step::kRetryLater) return routed;
     incoming.walk.abandon();
     if (i == 0 || header.route != incoming.headers.back().route) {
@@ -546,8 +546,8 @@ Step PublishPath::route_header(Incoming& incoming, Header& header) {
     return Step::kDone;
   }
   header.bad_property = bad_property(parsed_header_.properties()).has_value();
-  if (auto refusal =
-          publish_refusal(catalog_.state(), incoming.session.principal(), vhost, parsed_header_)) {
+  if (auto refusal = publish_refusal(catalog_.state(), incoming.session.principal(), vhost,
+                                     parsed_header_, scheduler_.budget())) {
     header.route = std::move(refusal);
     return Step::kDone;
   }
@@ -652,7 +652,7 @@ bool PublishPath::rewrite_header(Session& session, Header& header) {
   const std::string& vhost = session.identity().vhost;
   bool changed = start_history(parsed_header_);
   changed |= remove_untrusted_history(catalog_.state().users(), session.principal(), vhost,
-                                      parsed_header_);
+                                      parsed_header_, scheduler_.budget());
   if (!is_reply_queue(parsed_header_.properties().reply_to())) return changed;
   header.no_reply_queue = session.reply_queue().name.empty();
   parsed_header_.mutable_properties()->set_reply_to(session.reply_queue().name);

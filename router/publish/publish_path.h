@@ -38,7 +38,7 @@ class PublishPath final : private InflightPublishes::Listener {
  public:
   PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes, Duration shard_timeout,
               CatalogView& catalog, VhostUsage& usage, ShardRoutes& routes, SessionTable& sessions,
-              const LoopTime& time, AuditLog& audit, Logger& log);
+              RoutingBudget& budget, const LoopTime& time, AuditLog& audit, Logger& log);
 
   void set_limits(const LimitsConfig& limits) { limits_ = limits; }
 
@@ -46,8 +46,8 @@ class PublishPath final : private InflightPublishes::Listener {
   PublishLedger::Options ledger_options(const Session::Identity& identity) const;
 
   /// Returns the error that on_publish() is certain to reject a message with, if there is one.
-  std::optional<v1::Error> check_header(const Session& session,
-                                        const v1::MessageHeader& header) const;
+  std::optional<v1::Error> check_header(const Session& session, const v1::MessageHeader& header,
+                                        RoutingBudget& budget) const;
   /// Writes a rejection to the audit log if a permission, a quota or a precondition caused it.
   void audit_rejection(const Session& session, const v1::Error& error) const;
   /// Handles a Publish frame. Closes the session on a protocol violation.

@@ -21,6 +21,8 @@ class RoutingScheduler {
   /// runs again in the next loop iteration, but does not keep the loop from sleeping.
   using Task = std::function<Step()>;
 
+  explicit RoutingScheduler(RoutingBudget& budget) : budget_(budget) {}
+
   RoutingBudget& budget() { return budget_; }
   /// Returns true if the session's new work need not wait.
   bool may_start(const Session& session) const {
@@ -49,7 +51,7 @@ class RoutingScheduler {
   /// Runs the session's tasks until the budget runs out. Returns kDone if none is left.
   Step serve(Session& session);
 
-  RoutingBudget budget_;
+  RoutingBudget& budget_;
   std::map<SessionId, std::list<Waiting>> tasks_;
   // The waiting sessions of each virtual host, and those virtual hosts, in the order of their
   // turns.

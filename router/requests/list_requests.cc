@@ -22,21 +22,21 @@ constexpr std::size_t kMaxConcurrentPages = 4;
 // The number of objects examined in one step. The extra one shows whether a full page is the last.
 constexpr std::size_t kSearchStep = kMaxPage + 1;
 constexpr int kSearchStepsPerTick = 16;
-// A step also ends once its permission checks have taken this much Users::work(), about 3 ms.
-constexpr std::int64_t kSearchStepWork = 300'000;
-constexpr std::int64_t kSearchTickWork = 5 * kSearchStepWork;
+// A step also ends once its permission checks have taken this much work, about 3 ms.
+constexpr std::uint64_t kSearchStepWork = 300'000;
+constexpr std::uint64_t kSearchTickWork = 5 * kSearchStepWork;
 
 /// Calls `add`, which returns the entry's size, for the objects that are `shown` until the page is
 /// full. Returns true if more objects may follow. If `shown` becomes too expensive, removes the
 /// unexamined objects from `found`.
 template <typename Object, typename Shown, typename Add>
-bool fill_page(const Users& users, std::vector<const Object*>& found, std::uint32_t limit,
+bool fill_page(const RoutingBudget& budget, std::vector<const Object*>& found, std::uint32_t limit,
                Shown shown, Add add) {
   std::size_t room = limit == 0 ? kMaxPage : std::min<std::size_t>(limit, kMaxPage);
   std::size_t bytes = 0;
-  const std::int64_t work_limit = users.work() + kSearchStepWork;
+  const std::uint64_t work_limit = budget.spent() + kSearchStepWork;
   for (std::size_t i = 0; i < found.size(); ++i) {
-    if (users.work() > work_limit) {
+    if (budget.spent() > work_limit) {
       found.resize(i);
       return true;
     }
@@ -97,7 +97,7 @@ std::vector<const v1::BindingDefinition*> candidate_bindings(const CatalogState&
 
 Visibility ListRequests::visibility(const RequestContext& context) const {
   return {lookup_.catalog().state(), sessions_.find(context.session())->principal(),
-          context.vhost()};
+          context.vhost(), &budget_};
 }
 
 bool ListRequests::shows_queue(const RequestContext& context, const std::string& name) const {
@@ -120,10 +120,9 @@ void ListRequests::on_tick() {
   const auto abandoned = [&](const auto& step) { return !sessions_.contains(step.first); };
   std::erase_if(searches_.steps, abandoned);
   std::erase_if(waiting_.steps, abandoned);
-  const Users& users = lookup_.catalog().state().users();
-  const std::int64_t work_limit = users.work() + kSearchTickWork;
+  const std::uint64_t work_limit = budget_.spent() + kSearchTickWork;
   for (int i = 0; i < kSearchStepsPerTick && !searches_.steps.empty(); ++i) {
-    if (users.work() <= work_limit) run_next(searches_);
+    if (budget_.spent() <= work_limit) run_next(searches_);
   }
 }
 
@@ -157,10 +156,9 @@ void ListRequests::search_queues(const RequestContext& context, const v1::ListQu
     return (!request.names().empty() || queue.name() > request.after()) &&
            shows_queue(context, queue.name());
   };
-  page->list.set_more(
-      fill_page(state.users(), found, request.limit(), shown, [&](const auto& queue) {
-        return listed_bytes(*page->list.add_queues() = lookup_.describe(queue));
-      }));
+  page->list.set_more(fill_page(budget_, found, request.limit(), shown, [&](const auto& queue) {
+    return listed_bytes(*page->list.add_queues() = lookup_.describe(queue));
+  }));
   if (page->list.more() && page->list.queues().empty()) {
     v1::ListQueues rest = request;
     auto& names = *rest.mutable_names();
@@ -223,7 +221,7 @@ void ListRequests::exchanges(const RequestContext& context, const v1::ListExchan
   };
   v1::Reply reply;
   v1::ListExchangesOk& list = *reply.mutable_list_exchanges_ok();
-  list.set_more(fill_page(state.users(), found, request.limit(), shown, [&](const auto& exchange) {
+  list.set_more(fill_page(budget_, found, request.limit(), shown, [&](const auto& exchange) {
     v1::ExchangeDescription& description = *list.add_exchanges();
     description.set_name(exchange.name());
     description.set_type(exchange.type());
@@ -253,7 +251,7 @@ void ListRequests::bindings(const RequestContext& context, const v1::ListBinding
   };
   v1::Reply reply;
   v1::ListBindingsOk& list = *reply.mutable_list_bindings_ok();
-  list.set_more(fill_page(state.users(), found, request.limit(), shown, [&](const auto& binding) {
+  list.set_more(fill_page(budget_, found, request.limit(), shown, [&](const auto& binding) {
     v1::BindingDescription& description = *list.add_bindings();
     description.set_exchange(binding.exchange());
     description.set_queue(binding.queue());
@@ -280,7 +278,7 @@ void ListRequests::policies(const RequestContext& context, const v1::ListPolicie
           ? listed(policies.find(context.vhost(), request.name(), request.is_operator()))
           : policies.list(context.vhost(), request.after(), kSearchStep, request.is_operator());
   const auto all = [](const auto&) { return true; };
-  list.set_more(fill_page(state.users(), found, request.limit(), all, [&](const auto& policy) {
+  list.set_more(fill_page(budget_, found, request.limit(), all, [&](const auto& policy) {
     return (*list.add_policies() = policy).ByteSizeLong();
   }));
   context.reply(std::move(reply));
@@ -295,7 +293,7 @@ void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& r
   };
   auto list = std::make_shared<v1::ListVhostsOk>();
   std::vector<std::string> names;
-  list->set_more(fill_page(state.users(), found, request.limit(), shown, [&](const auto& vhost) {
+  list->set_more(fill_page(budget_, found, request.limit(), shown, [&](const auto& vhost) {
     v1::VhostDescription& description = *list->add_vhosts();
     *description.mutable_definition() = vhost;
     const VhostObjects& objects = state.objects_in(vhost.name());
@@ -332,7 +330,7 @@ void ListRequests::users(const RequestContext& context, const v1::ListUsers& req
   const auto all = [](const auto&) { return true; };
   v1::Reply reply;
   v1::ListUsersOk& list = *reply.mutable_list_users_ok();
-  list.set_more(fill_page(users, found, request.limit(), all, [&](const auto& user) {
+  list.set_more(fill_page(budget_, found, request.limit(), all, [&](const auto& user) {
     v1::UserDescription& description = *list.add_users();
     *description.mutable_definition() = user;
     for (const v1::PermissionDefinition* permission : users.permissions_of(user.name())) {

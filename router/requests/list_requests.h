@@ -25,8 +25,8 @@ namespace segue::router {
 class ListRequests {
  public:
   ListRequests(const QueueLookup& lookup, NodeRequests& nodes, VhostUsage& usage,
-               SessionTable& sessions)
-      : lookup_(lookup), nodes_(nodes), usage_(usage), sessions_(sessions) {}
+               SessionTable& sessions, RoutingBudget& budget)
+      : lookup_(lookup), nodes_(nodes), usage_(usage), sessions_(sessions), budget_(budget) {}
 
   void queues(const RequestContext& context, const v1::ListQueues& request);
   void exchanges(const RequestContext& context, const v1::ListExchanges& request);
@@ -69,6 +69,7 @@ class ListRequests {
   NodeRequests& nodes_;
   VhostUsage& usage_;
   SessionTable& sessions_;
+  RoutingBudget& budget_;
   Backlog searches_;
   Backlog waiting_;  // for one of the running pages to finish
   std::size_t running_ = 0;

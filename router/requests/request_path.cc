@@ -12,8 +12,8 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
   const auto pending = in_flight_.find(session.id());
   const bool too_many = pending != in_flight_.end() && pending->second >= max_in_flight_;
   const RequestPool::Reservation memory = pool_.reserve(session.id(), request);
-  const Status allowed =
-      check_request(catalog_.state(), session.principal(), session.identity().vhost, request);
+  const Status allowed = check_request(catalog_.state(), session.principal(),
+                                       session.identity().vhost, request, budget_);
   const RequestContext context = begin(session, memory, request, allowed.is_ok());
   if (too_many) {
     return context.fail(

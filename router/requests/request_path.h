@@ -39,12 +39,14 @@ class RequestPath {
   };
 
   RequestPath(std::uint32_t max_in_flight, RequestPool& pool, const CatalogView& catalog,
-              SessionTable& sessions, const Handlers& handlers, AuditLog& audit)
+              SessionTable& sessions, const Handlers& handlers, RoutingBudget& budget,
+              AuditLog& audit)
       : max_in_flight_(max_in_flight),
         pool_(pool),
         catalog_(catalog),
         sessions_(sessions),
         handlers_(handlers),
+        budget_(budget),
         audit_(audit),
         replies_(handlers.topology, handlers.queues, sessions) {}
 
@@ -70,6 +72,7 @@ class RequestPath {
   const CatalogView& catalog_;
   SessionTable& sessions_;
   const Handlers handlers_;
+  RoutingBudget& budget_;
   AuditLog& audit_;
   ReplyQueues replies_;
   std::unordered_map<SessionId, std::uint32_t> in_flight_;

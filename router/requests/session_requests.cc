@@ -120,7 +120,7 @@ void SessionRequests::list_publishers(const RequestContext& context, const v1::R
            *reply.mutable_list_publishers_ok()->mutable_publishers()) {
         // An exchange can route a user's messages to queues whose names the user may not see.
         if (publisher.has_queue() &&
-            !Visibility(catalog_.state(), user, publisher.session().vhost())
+            !Visibility(catalog_.state(), user, publisher.session().vhost(), &budget_)
                  .queue(publisher.queue()))
           continue;
         (*list.add_publishers() = std::move(publisher)).mutable_session()->set_router(router);
@@ -144,7 +144,7 @@ void SessionRequests::list_exchange_rates(const RequestContext& context,
       }
     }
     const Visibility visible(catalog_.state(), sessions_.find(context.session())->principal(),
-                             context.vhost());
+                             context.vhost(), &budget_);
     v1::ListExchangeRatesOk& list = *result.mutable_list_exchange_rates_ok();
     for (auto& [name, sum] : sums) {
       if (visible.exchange(name.empty() ? "amq.default" : name))

@@ -13,8 +13,8 @@ class SessionRequests {
  public:
   /// The references must outlive this object.
   SessionRequests(const CatalogView& catalog, SessionTable& sessions, RouterPeers& peers,
-                  const ClusterReport& report)
-      : catalog_(catalog), sessions_(sessions), peers_(peers), report_(report) {}
+                  const ClusterReport& report, RoutingBudget& budget)
+      : catalog_(catalog), sessions_(sessions), peers_(peers), report_(report), budget_(budget) {}
 
   /// Each requires a request of its own kind.
   void list_sessions(const RequestContext& context, const v1::Request& request);
@@ -30,6 +30,7 @@ class SessionRequests {
   SessionTable& sessions_;
   RouterPeers& peers_;
   const ClusterReport& report_;
+  RoutingBudget& budget_;
 };
 
 }  // namespace segue::router

@@ -9,7 +9,7 @@ namespace segue::router {
 
 namespace {
 
-// The Users::work() of testing one scope.
+// The work of testing one scope.
 constexpr std::int64_t kScopeWork = 5;
 
 }  // namespace
@@ -42,7 +42,7 @@ bool ScopePattern::matches(std::string_view name, std::string_view vhost) const 
 template <typename Accepts>
 bool Rights::has_scope(std::string_view vhost, const Accepts& accepts) const {
   return std::ranges::any_of(principal_.token->scopes, [&](const TokenGrant::Scope& scope) {
-    users_.add_work(kScopeWork);
+    spend(kScopeWork);
     return scope.vhost.matches(vhost, vhost) && accepts(scope);
   });
 }
@@ -104,7 +104,12 @@ Pattern::Match Rights::match(std::string_view vhost, Right right, std::string_vi
 
 Pattern::Match Rights::match_name(std::string_view vhost, Right right,
                                   std::string_view object) const {
-  if (principal_.token == nullptr) return users_.match(name(), vhost, right, object);
+  if (principal_.token == nullptr) {
+    std::int64_t work = 0;
+    const Pattern::Match result = users_.match(name(), vhost, right, object, work);
+    spend(work);
+    return result;
+  }
   const bool found = object.size() <= Users::kMatchedNameBytes &&
                      has_scope(vhost, [&](const TokenGrant::Scope& scope) {
                        return scope.right == right && scope.name.matches(object, vhost);
@@ -115,8 +120,12 @@ Pattern::Match Rights::match_name(std::string_view vhost, Right right,
 bool Rights::may_use_topic(std::string_view vhost, Right right, std::string_view exchange,
                            std::string_view key) const {
   if (principal_.token == nullptr) {
-    return is_anonymous() || users_.may_use_topic(name(), vhost, right, exchange, key,
-                                                  principal_.client_id, principal_.client_patterns);
+    std::int64_t work = 0;
+    const bool allowed = is_anonymous() || users_.may_use_topic(name(), vhost, right, exchange, key,
+                                                                principal_.client_id,
+                                                                principal_.client_patterns, work);
+    spend(work);
+    return allowed;
   }
   return key.size() <= Users::kMatchedNameBytes &&
          has_scope(vhost, [&](const TokenGrant::Scope& scope) {

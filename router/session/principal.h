@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/catalog/users.h"
+#include "common/routing/routing_budget.h"
 #include "router/session/dialect.h"
 
 namespace segue::router {
@@ -71,7 +72,9 @@ class Rights {
  public:
   using Right = Users::Right;
 
-  Rights(const Users& users, const Principal& principal) : users_(users), principal_(principal) {}
+  /// One match can take milliseconds, so pass a `budget` wherever a client can cause many.
+  Rights(const Users& users, const Principal& principal, RoutingBudget* budget = nullptr)
+      : users_(users), principal_(principal), budget_(budget) {}
 
   const std::string& name() const { return principal_.name; }
   bool is_anonymous() const { return principal_.name.empty(); }
@@ -103,9 +106,13 @@ class Rights {
   /// Returns true if `accepts` one of the token's scopes for the virtual host.
   template <typename Accepts>
   bool has_scope(std::string_view vhost, const Accepts& accepts) const;
+  void spend(std::int64_t work) const {
+    if (budget_ != nullptr) budget_->spend(static_cast<std::uint64_t>(work));
+  }
 
   const Users& users_;
   const Principal& principal_;
+  RoutingBudget* const budget_;
 };
 
 }  // namespace segue::router

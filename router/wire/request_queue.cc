@@ -47,9 +47,10 @@ void RequestQueue::send_first() {
   sent_.splice(sent_.end(), waiting_, entry);
   v1::Request copy = entry->request;  // the session core may move from it
   if (copy.has_consume()) copy.mutable_consume()->set_consumer(context_.link.new_consumer_number());
-  context_.link.request(copy, [this, entry](v1::Reply& reply, const SharedBytes& body) {
+  const auto handle = [this, entry](v1::Reply& reply, const SharedBytes& body) {
     on_reply(entry, reply, body);
-  });
+  };
+  context_.spend(context_.link.request(copy, handle));
 }
 
 void RequestQueue::on_reply(Entries::iterator entry, v1::Reply& reply, const SharedBytes& body) {

@@ -30,7 +30,7 @@ void SessionConnection::on_socket_event(tcp::SocketEvent& event) {
 WireConnection::Progress SessionConnection::poll() {
   BufferedSocket& client = shared_.socket;
   const std::uint64_t handled_before = client.input().consumed() + buffer_.offset();
-  shared_.begin_turn();
+  shared_.turn = RoutingBudget();
   client.report_written();
   if (shared_.batches.may_wait_for_space() && router_.time.now >= watch_block_at_) watch_block();
   for (bool again = true; again && state_ != State::kClosed && !shared_.must_yield();) {
@@ -53,12 +53,14 @@ WireConnection::Progress SessionConnection::poll() {
   client.report_written();
   client.allow_input(has_opened_ ? shared_.link.session() : nullptr);
   const bool waited_for_output = was_backed_up || shared_.awaits_output || !shared_.delivering;
-  return {.yielded = shared_.end_turn() || (has_written && waited_for_output),
-          .vhost = has_opened_ ? std::string_view(shared_.vhost) : std::string_view(),
-          .waits = state_ == State::kReleasing && !shared_.failure,
-          .finished = state_ == State::kClosed && client.disconnected(),
-          .handled_bytes = client.input().consumed() + buffer_.offset() - handled_before,
-          .next_timer = next_timer()};
+  const RoutingBudget turn = std::exchange(shared_.turn, RoutingBudget(INT64_MAX));
+  return {
+      .yielded = turn.exhausted() || (has_written && waited_for_output),
+      .vhost = has_opened_ ? std::string_view(shared_.vhost) : std::string_view(),
+      .waits = state_ == State::kReleasing && !shared_.failure,
+      .finished = state_ == State::kClosed && client.disconnected(),
+      .handled_bytes = client.input().consumed() + buffer_.offset() - handled_before + turn.spent(),
+      .next_timer = next_timer()};
 }
 
 std::uint64_t SessionConnection::memory_bytes() const {

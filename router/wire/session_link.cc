@@ -117,11 +117,11 @@ bool SessionLink::can_request() const {
   return session() != nullptr && requests_.size() < limits_.max_requests_in_flight;
 }
 
-void SessionLink::request(v1::Request& request, OnReply on_reply) {
+std::uint64_t SessionLink::request(v1::Request& request, OnReply on_reply) {
   SEGUE_CHECK(can_request());
   request.set_request_id(++last_request_);
   requests_.emplace(last_request_, std::move(on_reply));
-  core_.request(*session_, request);
+  return core_.request(*session_, request);
 }
 
 void SessionLink::replace_token(std::string token, OnReply on_reply) {

@@ -75,8 +75,8 @@ class SessionLink {
   // ---- requests
 
   bool can_request() const;
-  /// Requires can_request().
-  void request(v1::Request& request, OnReply on_reply);
+  /// Requires can_request(). Returns the result of SessionCore::request().
+  std::uint64_t request(v1::Request& request, OnReply on_reply);
   /// See SessionCore::replace_token(). Requires an open session.
   void replace_token(std::string token, OnReply on_reply);
   void on_reply(v1::Reply& reply, const SharedBytes& body);

@@ -39,21 +39,13 @@ class WireContext {
     return catalog_.state().find_queue(vhost, name);
   }
 
-  /// Call at the start of WireConnection::poll().
-  void begin_turn() { work_limit_ = catalog_.state().users().work() + kWorkPerTurn; }
   /// Charges work to the connection's turn. Converting one byte of a header is a few units.
-  void spend(std::size_t work) const {
-    catalog_.state().users().add_work(static_cast<std::int64_t>(work));
-  }
+  void spend(std::size_t work) { turn.spend(work); }
   /// Returns true if permission checks and spend() have used up the connection's turn.
-  bool must_yield() const { return catalog_.state().users().work() > work_limit_; }
-  /// Call at the end of WireConnection::poll(). Returns the last value of must_yield().
-  bool end_turn() {
-    const bool yielded = must_yield();
-    work_limit_ = INT64_MAX;
-    return yielded;
-  }
+  bool must_yield() const { return turn.exhausted(); }
 
+  /// The CPU time of the current WireConnection::poll(). It is unlimited between two calls.
+  RoutingBudget turn{INT64_MAX};
   SessionLink link;
   PublishBatches batches;
   BufferedSocket socket;
@@ -72,11 +64,7 @@ class WireContext {
   bool awaits_output = false;
 
  private:
-  /// About 10 ms of expensive permission checks. See Users::work().
-  static constexpr std::int64_t kWorkPerTurn = 1'000'000;
-
   const CatalogView& catalog_;
-  std::int64_t work_limit_ = INT64_MAX;
 };
 
 }  // namespace segue::router

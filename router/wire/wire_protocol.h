@@ -55,7 +55,7 @@ class WireConnection {
     bool waits = false;
     /// True if the socket and the session are gone. The connection is then destroyed.
     bool finished = false;
-    /// The input that this call has consumed, plus an equivalent of any other work.
+    /// The input that this call has consumed, plus one byte for each unit of other work.
     std::uint64_t handled_bytes = 0;
     /// The earliest time at which on_timer() has work.
     TimePoint next_timer = TimePoint::max();

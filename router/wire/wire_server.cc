@@ -98,8 +98,6 @@ std::uint64_t WireServer::serve(Id id) {
   if (found == connections_.end()) return 0;
   Entry& entry = found->second;
   entry.is_runnable = false;
-  const Users& users = services_.catalog.state().users();
-  const std::int64_t work_before = users.work();
   const WireConnection::Progress progress = entry.connection->poll();
   if (!progress.successor.empty()) hand_over(id, progress.successor);
   if (entry.vhost.empty() && !progress.vhost.empty()) guard_.log_in(id);
@@ -113,8 +111,7 @@ std::uint64_t WireServer::serve(Id id) {
     guard_.remove(id);
     connections_.erase(id);
   }
-  // Permission checks use the same budget as input. One unit of their work counts as one byte.
-  return progress.handled_bytes + static_cast<std::uint64_t>(users.work() - work_before);
+  return progress.handled_bytes;
 }
 
 std::uint64_t WireServer::arrived_bytes(Id id) {

@@ -75,7 +75,9 @@ void check_values(std::string_view data) {
 void check_message(std::string_view message, const rabbitmq::Address* target) {
   Publisher& publisher = shared_publisher();
   publisher.converter.forget();
-  const auto stored = publisher.converter.convert(*publisher.link.session(), target, message);
+  segue::RoutingBudget budget;
+  const auto stored =
+      publisher.converter.convert(*publisher.link.session(), target, message, budget);
   if (!stored) return;
   SEGUE_CHECK(v1::MessageHeader().ParseFromString(std::string(stored->header)));
   const std::string delivered = deliver(stored->header, stored->body, {true, 2, 1, 7});

@@ -65,7 +65,7 @@ Result<std::string_view> PublishConverter::convert(const Sender& sender, const M
     if (sender.reply_address.empty()) return refused_publish("fast reply consumer does not exist");
     header_.mutable_properties()->mutable_reply_to()->assign(sender.reply_address);
   }
-  if (const auto error = core_.check_publish(sender.session, header_)) {
+  if (const auto error = core_.check_publish(sender.session, header_, sender.turn)) {
     return rabbitmq::translate_error(*error, sender.session.identity().vhost);
   }
   (void)header_.SerializeToString(&serialized_);

@@ -19,6 +19,7 @@ class PublishConverter {
     const Session& session;
     /// The channel's address for direct replies, or empty if it does not consume them.
     std::string_view reply_address;
+    RoutingBudget& turn;
   };
 
   explicit PublishConverter(const SessionCore& core) : core_(core) {}

@@ -32,8 +32,8 @@ Status Publisher::publish(const Method& method, std::string_view properties, Bod
   if (method.flag("immediate")) return Status(Code::kNotImplemented, "immediate=true");
   const Session* const session = context_.link.session();
   if (session == nullptr) return {};  // the connection is about to close
-  SEGUE_ASSIGN_OR_RETURN(
-      header, context_.services.publishes.convert({*session, reply_address}, method, properties));
+  SEGUE_ASSIGN_OR_RETURN(header, context_.services.publishes.convert(
+                                     {*session, reply_address, context_.turn}, method, properties));
   if (mode_ != Mode::kTransaction) {
     const bool persistent = context_.services.publishes.header().properties().delivery_mode() == 2;
     if (!reply_locally(header, body.view()))

@@ -50,7 +50,7 @@ Status Consumer::start(const Attach& attach) {
   const Session* const session = context_.link.session();
   if (session == nullptr) return {};  // the connection is about to close
   // An error about the options must not reveal a queue to a user who may not read it.
-  const Rights user = context_.services.core.rights_of(*session);
+  const Rights user = context_.services.core.rights_of(*session, &context_.turn);
   const bool is_known =
       queue != nullptr &&
       (user.is_anonymous() || user.may(context_.vhost, Users::Right::kRead, queue->name()));

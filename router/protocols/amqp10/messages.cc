@@ -95,7 +95,8 @@ void append_header_section(std::string& to, const v1::Properties& properties, bo
 
 Result<PublishConverter::Converted> PublishConverter::convert(const Session& session,
                                                               const rabbitmq::Address* target,
-                                                              std::string_view message) {
+                                                              std::string_view message,
+                                                              RoutingBudget& turn) {
   SEGUE_ASSIGN_OR_RETURN(sections, Sections::split(message));
   if (sections.body.empty()) return Status(kDecodeError, "message has no body");
   const std::size_t max_bytes = std::min(kMaxSectionBytes, session.identity().max_header_bytes);
@@ -128,7 +129,8 @@ Result<PublishConverter::Converted> PublishConverter::convert(const Session& ses
   if (!reusable_ || !has_same_route || encoding_ != header_.properties().amqp10_encoding() ||
       sections.header.encoded() != header_section_) {
     reusable_ = false;
-    SEGUE_RETURN_IF_ERROR(read_header(session, target, sections));
+    SEGUE_RETURN_IF_ERROR(read_header(target, sections));
+    SEGUE_RETURN_IF_ERROR(check_header(session, turn));
     serialize_in_order(header_, serialized_);
     header_section_ = sections.header.encoded();
     had_target_ = target != nullptr;
@@ -137,8 +139,7 @@ Result<PublishConverter::Converted> PublishConverter::convert(const Session& ses
   return Converted{serialized_, body, header_.properties().delivery_mode() == 2, work_bytes};
 }
 
-Status PublishConverter::read_header(const Session& session, const rabbitmq::Address* target,
-                                     const Sections& sections) {
+Status PublishConverter::read_header(const rabbitmq::Address* target, const Sections& sections) {
   // Clear() on the header would free its properties.
   v1::Properties& properties = *header_.mutable_properties();
   properties.Clear();
@@ -155,12 +156,11 @@ Status PublishConverter::read_header(const Session& session, const rabbitmq::Add
   }
   header_.set_exchange(target->exchange);
   header_.set_routing_key(target->routing_key);
-  SEGUE_RETURN_IF_ERROR(read_cc_keys(sections.annotations.find(kCcAnnotation), header_));
-  return check_header(session);
+  return read_cc_keys(sections.annotations.find(kCcAnnotation), header_);
 }
 
-Status PublishConverter::check_header(const Session& session) const {
-  const std::optional<v1::Error> error = core_.check_publish(session, header_);
+Status PublishConverter::check_header(const Session& session, RoutingBudget& turn) const {
+  const std::optional<v1::Error> error = core_.check_publish(session, header_, turn);
   if (!error) return {};
   // The TTL and the delivery time are valid, so only a user-id can fail a precondition.
   const Code code = code_from_number(error->code());

@@ -36,15 +36,14 @@ class PublishConverter {
   /// Returns kDecodeError for a malformed message, PRECONDITION_FAILED for a missing or invalid
   /// `to`, and the translated error of SessionCore::check_publish().
   Result<Converted> convert(const Session& session, const rabbitmq::Address* target,
-                            std::string_view message);
+                            std::string_view message, RoutingBudget& turn);
   /// Must be called before converting for another session, and after the catalog has changed.
   void forget() { reusable_ = false; }
 
  private:
-  /// Fills `header_`, and checks it. Requires that `encoding_` belongs to `sections`.
-  Status read_header(const Session& session, const rabbitmq::Address* target,
-                     const Sections& sections);
-  Status check_header(const Session& session) const;
+  /// Fills `header_`. Requires that `encoding_` belongs to `sections`.
+  Status read_header(const rabbitmq::Address* target, const Sections& sections);
+  Status check_header(const Session& session, RoutingBudget& turn) const;
 
   const SessionCore& core_;
   std::string encoding_;     // the current message's amqp10_encoding

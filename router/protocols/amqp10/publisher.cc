@@ -39,7 +39,7 @@ Status Publisher::check_target() {
   v1::MessageHeader header;
   header.set_exchange(target_->exchange);
   header.set_routing_key(target_->routing_key);
-  if (const auto error = context_.services.core.check_publish(*session, header)) {
+  if (const auto error = context_.services.core.check_publish(*session, header, context_.turn)) {
     if (error->cause().reason() != Cause::INTERNAL_EXCHANGE)
       return rabbitmq::translate_error(*error, context_.vhost);
     return Status(kPublishRefused,
@@ -68,8 +68,8 @@ bool Publisher::target_is_deleted() const {
 Status Publisher::on_message(Delivery delivery, BodyView message) {
   const Session* const session = context_.link.session();
   if (session == nullptr) return {};  // the connection is about to close
-  const auto converted =
-      context_.services.publishes.convert(*session, target_ ? &*target_ : nullptr, message.view());
+  const auto converted = context_.services.publishes.convert(
+      *session, target_ ? &*target_ : nullptr, message.view(), context_.turn);
   if (!converted) {
     context_.spend(kWorkPerConvertedByte * message.size());
     const Status& error = converted.status();

@@ -22,9 +22,9 @@ Outcome Context::failure_outcome() const {
   return reason_ ? Outcome{*reason_, failure->message()} : outcome_of(make_error(*failure, ""));
 }
 
-Status Context::check_read_right(const std::string& key) const {
+Status Context::check_read_right(const std::string& key) {
   return check_subscription(services.catalog.state(), client.principal, client.vhost,
-                            services.config.mqtt.exchange, key);
+                            services.config.mqtt.exchange, key, turn);
 }
 
 void Context::request(v1::Request message, OnReply on_reply) {

@@ -98,7 +98,7 @@ struct Context : WireContext {
   /// session ends or the connection fails first.
   void request(v1::Request message, OnReply on_reply);
   /// Checks that the user may still read `key`, the key of a filter or a topic, from the exchange.
-  Status check_read_right(const std::string& key) const;
+  Status check_read_right(const std::string& key);
 
   Services& services;
   SessionLink::Owner& owner;

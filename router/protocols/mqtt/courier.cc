@@ -47,7 +47,8 @@ void Courier::declare() {
 void Courier::publish() {
   if (link_.session() == nullptr) return;
   // The retained copy needs no permission, so it depends on that of the message itself.
-  if (const auto error = services_.core.check_publish(*link_.session(), job_.header)) {
+  RoutingBudget budget;
+  if (const auto error = services_.core.check_publish(*link_.session(), job_.header, budget)) {
     outcome_ = outcome_of(*error);
     return wake();
   }

@@ -61,7 +61,7 @@ void set_identity(Context& context, Session& session, std::uint64_t epoch) {
   Client& client = context.client;
   client.principal = session.principal();
   client.address = session.identity().address;
-  const Rights rights = context.services.core.rights_of(session);
+  const Rights rights = context.services.core.rights_of(session, &context.turn);
   const std::string queue = session_queue_name(client.id);
   const bool owns_session =
       rights.is_anonymous() || (rights.may(client.vhost, Rights::Right::kRead, queue) &&

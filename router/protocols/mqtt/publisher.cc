@@ -95,7 +95,8 @@ Step Publisher::check(const Publish& packet, const Session& session, Outcome& re
   }
   if (!packet.retain) return Step::kDone;
   // The retained copy needs no permission, so it depends on that of the message itself.
-  if (const auto error = context_.services.core.check_publish(session, context_.services.header)) {
+  if (const auto error =
+          context_.services.core.check_publish(session, context_.services.header, context_.turn)) {
     refusal = outcome_of(*error);
     return Step::kDone;
   }

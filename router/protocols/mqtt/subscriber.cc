@@ -145,7 +145,7 @@ void Subscriber::start_review_if_due() {
   if (!idle() || !context_.accepted || !context_.delivering) return;
   // A user who has lost the whole session is about to be disconnected. A review would discard the
   // session's backlog meanwhile.
-  const Rights user(users, client.principal);
+  const Rights user(users, client.principal, &context_.turn);
   if (!user.may_enter(client.vhost) ||
       (queue_.id() != 0 && !user.may(client.vhost, Rights::Right::kRead, queue_.name())))
     return;
@@ -242,8 +242,9 @@ void Subscriber::send_ahead(v1::Request message, std::function<void()> on_succes
 
 bool Subscriber::may_send(const v1::Request& message) const {
   const Session* const session = context_.link.session();
-  return session != nullptr && check_request(context_.services.catalog.state(),
-                                             session->principal(), context_.client.vhost, message);
+  return session != nullptr &&
+         check_request(context_.services.catalog.state(), session->principal(),
+                       context_.client.vhost, message, context_.turn);
 }
 
 std::optional<v1::Request> Subscriber::forbidden_request() const {

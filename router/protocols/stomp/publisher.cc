@@ -43,7 +43,8 @@ Status Publisher::check(v1::MessageHeader& header) const {
   const Session* const session = context_.link.session();
   if (session == nullptr) return {};  // the connection is about to close
   SEGUE_RETURN_IF_ERROR(read_extra_keys(header));
-  const std::optional<v1::Error> error = context_.services.core.check_publish(*session, header);
+  const std::optional<v1::Error> error =
+      context_.services.core.check_publish(*session, header, context_.turn);
   return error ? rabbitmq::translate_error(*error, context_.vhost) : Status();
 }
 

@@ -115,7 +115,8 @@ void ClientServer::on_session_frame(Session& session, SharedBytes bodies) {
   if (!session.open()) return session.close(Code::kFrameError, "frame sent before HelloOk");
   switch (frame_.body_case()) {
     case v1::RawClientFrame::kRequest:
-      return core_.request(session, *frame_.mutable_request());
+      core_.request(session, *frame_.mutable_request());
+      return;
     case v1::RawClientFrame::kPublish:
       return core_.publish(session, *frame_.mutable_publish(), std::move(bodies));
     case v1::RawClientFrame::kSettle:

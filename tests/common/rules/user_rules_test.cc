@@ -28,6 +28,11 @@ class UserRules : public testing::Test {
     for (const v1::CatalogChange& change : changes) *entry.add_changes() = change;
     state_.apply(entry);
   }
+  bool may(std::string_view user, std::string_view vhost, Users::Right right,
+           std::string_view name) const {
+    std::int64_t work = 0;
+    return state_.users().match(user, vhost, right, name, work) == Pattern::Match::kYes;
+  }
   Code set_user(const std::string& name, const std::string& password,
                 std::optional<bool> administrator = std::nullopt) {
     v1::CatalogOperation operation;
@@ -136,16 +141,16 @@ TEST_F(UserRules, PatternsControlAccess) {
   EXPECT_TRUE(users().may_enter("bob", "/"));
   EXPECT_FALSE(users().may_enter("bob", "other"));
   EXPECT_FALSE(users().may_enter("nobody", "/"));
-  EXPECT_FALSE(users().may("bob", "/", Right::kConfigure, "orders"));
-  EXPECT_FALSE(users().may("bob", "/", Right::kConfigure, ""));
-  EXPECT_TRUE(users().may("bob", "/", Right::kWrite, "orders"));
-  EXPECT_FALSE(users().may("bob", "/", Right::kWrite, "orders2"));
-  EXPECT_TRUE(users().may("bob", "/", Right::kRead, "anything"));
-  EXPECT_FALSE(users().may("bob", "other", Right::kRead, "anything"));
-  EXPECT_TRUE(users().may("ann", "other", Right::kConfigure, "anything"));
+  EXPECT_FALSE(may("bob", "/", Right::kConfigure, "orders"));
+  EXPECT_FALSE(may("bob", "/", Right::kConfigure, ""));
+  EXPECT_TRUE(may("bob", "/", Right::kWrite, "orders"));
+  EXPECT_FALSE(may("bob", "/", Right::kWrite, "orders2"));
+  EXPECT_TRUE(may("bob", "/", Right::kRead, "anything"));
+  EXPECT_FALSE(may("bob", "other", Right::kRead, "anything"));
+  EXPECT_TRUE(may("ann", "other", Right::kConfigure, "anything"));
   EXPECT_TRUE(set_permission("bob", "", "^orders$", ".").changes.empty());
   EXPECT_TRUE(set_permission("bob", ".", "", "").updated);
-  EXPECT_FALSE(users().may("bob", "/", Right::kRead, "anything"));
+  EXPECT_FALSE(may("bob", "/", Right::kRead, "anything"));
 }
 
 TEST_F(UserRules, PermissionsNeedAUserAVirtualHostAndPatterns) {

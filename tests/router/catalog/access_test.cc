@@ -39,7 +39,7 @@ class AccessTest : public testing::Test {
     apply(change);
   }
   bool allowed(const v1::Request& request, const std::string& user = "bob") const {
-    const Status status = check_request(state_, user, "/", request);
+    const Status status = check_request(state_, user, "/", request, budget_);
     EXPECT_TRUE(status.is_ok() || status.code() == Code::kAccessRefused) << status.to_string();
     return status.is_ok();
   }
@@ -47,7 +47,7 @@ class AccessTest : public testing::Test {
     v1::MessageHeader header;
     header.set_exchange(exchange);
     header.set_routing_key(key);
-    return publish_refusal(state_, "bob", "/", header) == nullptr;
+    return publish_refusal(state_, "bob", "/", header, budget_) == nullptr;
   }
 
   void grant_topics(const std::string& expression) {
@@ -71,6 +71,7 @@ class AccessTest : public testing::Test {
   }
 
   CatalogState state_;
+  mutable RoutingBudget budget_;
   const Users& users_ = state_.users();
 };
 
@@ -122,10 +123,11 @@ TEST_F(AccessTest, RejectsAForgedUserId) {
   v1::MessageHeader header;
   header.set_exchange("written");
   header.mutable_properties()->set_user_id("bob");
-  EXPECT_EQ(publish_refusal(state_, "bob", "/", header), nullptr);
+  EXPECT_EQ(publish_refusal(state_, "bob", "/", header, budget_), nullptr);
   header.mutable_properties()->set_user_id("ann");
-  EXPECT_EQ(publish_refusal(state_, "bob", "/", header)->status.code(), Code::kPreconditionFailed);
-  EXPECT_EQ(publish_refusal(state_, "", "/", header), nullptr);
+  EXPECT_EQ(publish_refusal(state_, "bob", "/", header, budget_)->status.code(),
+            Code::kPreconditionFailed);
+  EXPECT_EQ(publish_refusal(state_, "", "/", header, budget_), nullptr);
 }
 
 TEST_F(AccessTest, EachOperationNeedsItsPermission) {
@@ -208,7 +210,7 @@ TEST_F(AccessTest, KeepsDeathHeadersOnlyIfThePublisherCouldReachTheirQueues) {
   const auto kept = [&](const std::string& user, const std::string& name, const char* queue) {
     v1::MessageHeader header;
     (*header.mutable_properties()->mutable_headers())[name].set_string_value(queue);
-    const bool removed = remove_untrusted_history(users_, user, "/", header);
+    const bool removed = remove_untrusted_history(users_, user, "/", header, budget_);
     EXPECT_EQ(removed, header.properties().headers().empty());
     return !removed;
   };
@@ -274,17 +276,17 @@ TEST_F(AccessTest, OnlyMqttSessionsAndAdministratorsUseInternalQueues) {
     ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &request));
     std::string roles;
     for (const Principal& principal : principals)
-      roles += check_request(state_, principal, "/", request) ? "ANUM"[roles.size()] : '.';
+      roles += check_request(state_, principal, "/", request, budget_) ? "ANUM"[roles.size()] : '.';
     EXPECT_EQ(roles, expected) << text;
   }
   v1::MessageHeader header;
   header.set_exchange("amq.topic");
   header.set_routing_key("forbidden");
   header.set_direct_queue(kMqttRetainedQueue);
-  EXPECT_EQ(publish_refusal(state_, device("d1"), "/", header), nullptr);
-  EXPECT_NE(publish_refusal(state_, "bob", "/", header), nullptr);
+  EXPECT_EQ(publish_refusal(state_, device("d1"), "/", header, budget_), nullptr);
+  EXPECT_NE(publish_refusal(state_, "bob", "/", header, budget_), nullptr);
   header.set_direct_queue("q");
-  EXPECT_NE(publish_refusal(state_, device("d1"), "/", header), nullptr);
+  EXPECT_NE(publish_refusal(state_, device("d1"), "/", header, budget_), nullptr);
 }
 
 }  // namespace
