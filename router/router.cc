@@ -91,8 +91,9 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                {nodes, node_requests, catalog, catalog_leader, catalog_requests}, time),
         lookup(router_id, incarnation, catalog, leaders),
         usage(catalog, nodes, node_requests, time),
-        publish(config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
-                catalog, usage, routes, sessions, budget, time, audit, log),
+        publish({config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
+                 catalog, sessions, budget, time, audit, log},
+                usage, routes),
         delivery(config.limits, shares.partition_subscriptions(), config.timeouts.request, catalog,
                  routes, sessions, node_requests, delivery_memory, time, log),
         memory(shares, sessions, delivery, delivery_memory, publish.shards(), time, log),
@@ -222,7 +223,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
 
   void renew_catalog_lease() {
     follower.renew_lease();
-    publish.release_held();
+    publish.queues().release_held();
   }
 
   std::function<void()> members_listener = [] {};
@@ -527,8 +528,8 @@ void Router::on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident
 }
 
 bool Router::has_pending_work() const {
-  return !components_->publish.scheduler().idle() || components_->delivery.has_pending_work() ||
-         components_->wire.has_pending_work();
+  return components_->publish.queues().awaits_cpu_time() ||
+         components_->delivery.has_pending_work() || components_->wire.has_pending_work();
 }
 
 TimePoint Router::next_timer() const {
@@ -540,7 +541,7 @@ void Router::end_iteration() {
   components_->delivery.run_timers();
   components_->delivery.recheck_access();
   components_->delivery.continue_resizes();
-  components_->publish.scheduler().run();
+  components_->publish.queues().run();
   components_->wire.begin_iteration();
   // A failed send marks its node as down, which can queue more output for clients and other nodes.
   // No event would wake the loop for that output, so repeat until no further node goes down. Wire
@@ -567,7 +568,7 @@ void Router::begin_drain() {
 
 bool Router::drained() const {
   return components_->publish.shards().in_flight() == 0 &&
-         components_->publish.scheduler().empty() &&
+         components_->publish.queues().drained() &&
          std::ranges::all_of(components_->wire.protocols(),
                              [](const auto& protocol) { return protocol.second->drained(); });
 }

@@ -18,7 +18,7 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
                                const TokenVerifier& tokens, const v1::ClusterStatusOk& status,
                                std::uint64_t stalled_consumers)
     : report_(router_id) {
-  const PublishPath::Counts& publishes = publish.counts();
+  const PublishConfirms::Counts& publishes = publish.confirms().counts();
   const auto available = std::ranges::count_if(status.shards(), &v1::ShardDescription::available);
   report_.gauge("segue_memory_limit_bytes", "The configured memory_limit.").add(memory.limit());
   report_.counter("segue_router_received_messages_total", "Messages that clients published.")
@@ -33,7 +33,7 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
       .add(publish.unconfirmed());
   report_.histogram("segue_router_confirm_duration_seconds",
                     "The time from receiving a message until its node has stored it.",
-                    publish.confirm_times());
+                    publish.confirms().confirm_times());
   report_.gauge("segue_router_sessions", "Open client sessions.").add(sessions.open_count());
   std::map<std::string_view, std::uint64_t> by_protocol;
   sessions.for_each([&](const Session& session) {

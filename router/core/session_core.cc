@@ -291,46 +291,36 @@ std::uint64_t SessionCore::request(Session& session, v1::Request& request) {
     close_without_catalog(session);
     return 0;
   }
-  RoutingScheduler& scheduler = paths_.publish.scheduler();
-  const RoutingBudget& budget = scheduler.budget();
-  // Returns kRetryLater if the permission checks end the session's turn.
-  const auto handle = [this, &session, &budget](v1::Request& next) {
-    const std::uint64_t before = budget.spent();
-    paths_.request.on_request(session, next);
-    return budget.spent() != before && budget.exhausted() ? Step::kRetryLater : Step::kDone;
-  };
-  if (!scheduler.is_waiting(session)) {
-    const std::uint64_t before = budget.spent();
-    // An empty task makes the session's further requests take turns with the other sessions.
-    if (handle(request) == Step::kRetryLater)
-      scheduler.defer(session, 0, [] { return Step::kDone; });
-    return budget.spent() - before;
+  PublishQueues& queues = paths_.publish.queues();
+  if (queues.holds_operations(session)) {
+    const std::size_t bytes = request.SpaceUsedLong();
+    queues.defer(session, bytes, [this, &session, held = std::move(request)]() mutable {
+      paths_.request.on_request(session, held);
+    });
+    return 0;
   }
-  const std::size_t bytes = request.SpaceUsedLong();
-  scheduler.defer(session, bytes, [handle, held = std::move(request), handled = false]() mutable {
-    return std::exchange(handled, true) ? Step::kDone : handle(held);
-  });
-  return 0;
+  const RoutingBudget& budget = paths_.publish.budget();
+  const std::uint64_t before = budget.spent();
+  paths_.request.on_request(session, request);
+  const std::uint64_t work = budget.spent() - before;
+  if (work > 0 && budget.exhausted()) queues.end_turn(session);
+  return work;
 }
 
 void SessionCore::settle(Session& session, const v1::Settle& settle) {
-  RoutingScheduler& scheduler = paths_.publish.scheduler();
-  if (!scheduler.is_waiting(session)) return paths_.delivery.on_settle(session, settle);
-  scheduler.defer(session, settle.SpaceUsedLong(), [this, &session, settle] {
-    paths_.delivery.on_settle(session, settle);
-    return Step::kDone;
-  });
+  PublishQueues& queues = paths_.publish.queues();
+  if (!queues.holds_operations(session)) return paths_.delivery.on_settle(session, settle);
+  queues.defer(session, settle.SpaceUsedLong(),
+               [this, &session, settle] { paths_.delivery.on_settle(session, settle); });
 }
 
 void SessionCore::share_prefetch(Session& session, std::uint32_t channel, std::uint32_t count) {
-  RoutingScheduler& scheduler = paths_.publish.scheduler();
-  if (!scheduler.is_waiting(session))
-    return paths_.delivery.share_prefetch(session, channel, count);
   const auto apply = [this, &session, channel, count] {
     paths_.delivery.share_prefetch(session, channel, count);
-    return Step::kDone;
   };
-  scheduler.defer(session, sizeof apply, apply);
+  PublishQueues& queues = paths_.publish.queues();
+  if (!queues.holds_operations(session)) return apply();
+  queues.defer(session, sizeof apply, apply);
 }
 
 // ---- tokens
@@ -405,7 +395,7 @@ void SessionCore::destroy_session(SessionId id) {
   paths_.tokens.cancel(id);
   if (const auto& token = session->principal().token) expiries_.erase({token->expires_ms, id});
   if (!session->open()) catalog_.cancel_waits(id);
-  paths_.publish.flush(*session);
+  paths_.publish.confirms().flush(*session);
   session->send_close();
   session->output().on_closed(*session, draining_);
   paths_.publish.end_session(*session);

@@ -89,8 +89,8 @@ class SessionCore {
   }
   /// Returns the log for reads and refusals that only a protocol knows of.
   AuditLog& audit() const { return paths_.audit; }
-  /// Requests and settles wait until the session's earlier publishes have been routed. Returns
-  /// the CPU time that the request has taken so far (see RoutingBudget).
+  /// Requests and settles may wait for the session's earlier publishes (see PublishQueues).
+  /// Returns the CPU time that the request has taken so far (see RoutingBudget).
   std::uint64_t request(Session& session, v1::Request& request);
   /// Returns false while the router is stopping, because the client can resend after reconnecting.
   /// A management session cannot resend, and may finish its request.
@@ -111,8 +111,8 @@ class SessionCore {
   /// Returns the error that a message with this header is certain to be rejected with, if any.
   std::optional<v1::Error> check_publish(const Session& session, const v1::MessageHeader& header,
                                          RoutingBudget& budget) const {
-    std::optional<v1::Error> error = paths_.publish.check_header(session, header, budget);
-    if (error) paths_.publish.audit_rejection(session, *error);
+    std::optional<v1::Error> error = paths_.publish.router().check_header(session, header, budget);
+    if (error) paths_.publish.confirms().audit_rejection(session, *error);
     return error;
   }
   bool has_unsettled(const Session& session) const {

@@ -121,7 +121,7 @@ void MemoryGovernor::review() {
       may_block += ledger.may_block ? 1 : 0;
       if (ledger.is_blocked(time_.now)) blocked.push_back(&session);
       published.push_back({std::exchange(ledger.recent_bytes, 0), ledger.bulk_at});
-    } else if (ledger.waiting_bytes == 0 && session.output().is_idle()) {
+    } else if (ledger.held_bytes() == 0 && session.output().is_idle()) {
       idle.emplace_back(&session, bytes);
     }
   });

@@ -329,8 +329,7 @@ void InflightPublishes::on_confirm(Node& node, const v1::ShardConfirm& confirm) 
   pump(*backlog.peer);
 }
 
-void InflightPublishes::report_stored(const PendingPublish& publish,
-                                      const v1::ShardConfirm& confirm) {
+void InflightPublishes::report_stored(PendingPublish& publish, const v1::ShardConfirm& confirm) {
   if (!publish.sent_before) return listener_.on_stored(publish, confirm);
   v1::ShardConfirm qualified = confirm;
   for (v1::QueueRefusal& refused : *qualified.mutable_refusals()) {

@@ -38,8 +38,8 @@ class InflightPublishes {
    public:
     virtual ~Listener() = default;
     /// Called when the node confirms a publish. confirm.refusals() lists any messages that
-    /// individual queues rejected.
-    virtual void on_stored(const PendingPublish& publish, const v1::ShardConfirm& confirm) = 0;
+    /// individual queues rejected. May move from `publish.memory`.
+    virtual void on_stored(PendingPublish& publish, const v1::ShardConfirm& confirm) = 0;
     virtual void on_refused(const PendingPublish& publish, const v1::Error& error) = 0;
     /// Called when a session's publishes start waiting for a shard that is down or blocked. Not
     /// called again for that session and shard until after on_resumed().
@@ -157,7 +157,7 @@ class InflightPublishes {
   void became_unavailable(Backlog& backlog);
   void resume(Backlog& backlog);
   void retry_if_due(Backlog& backlog);
-  void report_stored(const PendingPublish& publish, const v1::ShardConfirm& confirm);
+  void report_stored(PendingPublish& publish, const v1::ShardConfirm& confirm);
   void on_refusal(Backlog& backlog, Pending::iterator found, const v1::ShardConfirm& confirm);
   void pause(Backlog& backlog, const v1::ShardConfirm& confirm);
   void keep_refused(Backlog& backlog, PendingPublish& publish);

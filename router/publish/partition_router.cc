@@ -76,9 +76,9 @@ std::unique_ptr<PendingPublish> make_part(const PartitionedPublish& whole,
   part->bodies = std::move(batch.bodies);
   part->positions = std::move(selection.positions);
   part->cost = part->bodies.size() + kMessageCost * part->count;
-  part->overhead_bytes =
-      sizeof(PendingPublish) + wire.batch().size() + (part->positions.empty() ? 0 : part->cost);
   part->ledger = original.ledger;
+  part->memory = part->ledger->charge_batch(
+      0, sizeof(PendingPublish) + wire.batch().size() + (part->positions.empty() ? 0 : part->cost));
   part->received_at = original.received_at;
   part->waits_for_space = original.waits_for_space;
   return part;
@@ -239,11 +239,10 @@ void PartitionRouter::send_alone(QueueId queue, const Piece& piece) {
 void PartitionRouter::send_part(const Whole& whole, std::unique_ptr<PendingPublish> part) {
   ++whole->unanswered;
   part->whole = whole;
-  part->ledger->hold(0, part->overhead_bytes);
   shards_.submit(std::move(part));
 }
 
-void PartitionRouter::on_stored(const PendingPublish& publish, const v1::ShardConfirm& confirm) {
+void PartitionRouter::on_stored(PendingPublish& publish, const v1::ShardConfirm& confirm) {
   const bool is_closed = publish.ledger->closed();
   // An MQTT client resends a QoS 2 message under the same identity until every queue has it.
   const auto is_retried = [&](const v1::QueueRefusal& refusal) {
@@ -252,7 +251,8 @@ void PartitionRouter::on_stored(const PendingPublish& publish, const v1::ShardCo
   if (publish.whole == nullptr &&
       (is_closed || std::ranges::none_of(confirm.refusals(), is_retried)))
     return listener_.on_stored(publish, confirm);
-  const Whole whole = publish.whole != nullptr ? publish.whole : make_whole(publish);
+  const Whole whole =
+      publish.whole != nullptr ? publish.whole : make_whole({publish, std::move(publish.memory)});
   whole->result.set_durability(std::max(whole->result.durability(), confirm.durability()));
   for (const v1::QueueRefusal& refusal : confirm.refusals()) {
     const QueueId queue = public_id(publish, refusal.queue_id());
@@ -284,7 +284,6 @@ void PartitionRouter::on_refused(const PendingPublish& publish, const v1::Error&
 }
 
 void PartitionRouter::end_part(const PendingPublish& part) {
-  part.ledger->release(0, part.overhead_bytes);
   const auto line = lines_.find({part.ledger->options().session, part.partition_of});
   if (line != lines_.end() && --line->second.in_flight == 0 && line->second.waiting.empty())
     lines_.erase(line);

@@ -67,7 +67,7 @@ class PartitionRouter final : private InflightPublishes::Listener {
   };
   using Key = std::pair<SessionId, QueueId>;
 
-  void on_stored(const PendingPublish& publish, const v1::ShardConfirm& confirm) override;
+  void on_stored(PendingPublish& publish, const v1::ShardConfirm& confirm) override;
   void on_refused(const PendingPublish& publish, const v1::Error& error) override;
   void on_waiting(SessionId session, ShardId shard, const std::string& reason) override {
     listener_.on_waiting(session, shard, reason);

@@ -32,8 +32,8 @@ struct SplitBatch {
 
 struct PartitionedPublish;
 
-/// One session's messages for one shard, held until the node replies or the publish times out.
-struct PendingPublish {
+/// One session's messages for one shard.
+struct ShardBatch {
   /// The request sent to the node. Batch ids increase in publish order.
   v1::ShardPublish wire;
   SharedBytes bodies;
@@ -48,11 +48,6 @@ struct PendingPublish {
   /// When the publish completes, the client regains this much publish credit. A batch that fans out
   /// to several shards uses SplitBatch::costs for that instead.
   std::uint64_t cost = 0;
-  /// The size of the message headers and other metadata. Counts against the session's metadata
-  /// memory limit (max_batch_bytes) until the publish is confirmed or rejected.
-  std::uint64_t held_bytes = 0;
-  /// All memory that the publish uses beyond its credit.
-  std::uint64_t overhead_bytes = 0;
   /// Collects the shards' replies when a message in the client's batch fans out to several shards.
   /// Null otherwise. `positions` maps each message of this publish to its index in the client's
   /// batch.
@@ -85,6 +80,14 @@ struct PendingPublish {
   std::uint64_t seq(std::uint32_t message) const {
     return wire.seqs().empty() ? wire.first_seq() + message : wire.seqs(static_cast<int>(message));
   }
+};
+
+/// A ShardBatch with its memory, held until the node replies or the publish times out.
+struct PendingPublish : ShardBatch {
+  /// The approximate memory for the bookkeeping of one publish.
+  static constexpr std::uint64_t kBookkeepingBytes = 512;
+
+  PublishLedger::Charge memory;
 };
 
 }  // namespace segue::router

@@ -70,7 +70,7 @@ v1::Throttle PublishLedger::throttle(TimePoint now) const {
 
 v1::ThrottleReason PublishLedger::current_limit() const {
   if (unconfirmed_ == 0) return v1::THROTTLE_NONE;
-  if (waiting_bytes > 0) return v1::THROTTLE_ROUTING;
+  if (queue_reason != v1::THROTTLE_NONE) return queue_reason;
   const std::uint64_t used = options_.credit_bytes + published_bytes_ - granted_bytes_;
   if (options_.window_bytes != 0 && used >= options_.window_bytes) return window_reason;
   // A client stops short of these limits when its next batch does not fit.

@@ -2,7 +2,9 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/clock.h"
@@ -40,6 +42,37 @@ class PublishLedger {
     bool resends_in_order = false;
   };
 
+  /// Counts memory beyond the session's credit until it is destroyed. The ledger must outlive it.
+  class Charge {
+   public:
+    Charge() = default;
+    Charge(Charge&& other) noexcept { *this = std::move(other); }
+    /// Leaves the previous charge to `other`, whose destructor returns it.
+    Charge& operator=(Charge&& other) noexcept {
+      std::swap(ledger_, other.ledger_);
+      std::swap(batch_bytes_, other.batch_bytes_);
+      std::swap(bytes_, other.bytes_);
+      return *this;
+    }
+    ~Charge() {
+      if (ledger_ == nullptr) return;
+      ledger_->batch_bytes_ -= batch_bytes_;
+      ledger_->charged_bytes_ -= bytes_;
+    }
+
+   private:
+    friend class PublishLedger;
+    Charge(PublishLedger& ledger, std::uint64_t batch_bytes, std::uint64_t bytes)
+        : ledger_(&ledger), batch_bytes_(batch_bytes), bytes_(bytes) {
+      ledger.batch_bytes_ += batch_bytes;
+      ledger.charged_bytes_ += bytes;
+    }
+
+    PublishLedger* ledger_ = nullptr;
+    std::uint64_t batch_bytes_ = 0;
+    std::uint64_t bytes_ = 0;
+  };
+
   explicit PublishLedger(Options options)
       : options_(std::move(options)), granted_bytes_(options_.credit_bytes) {}
 
@@ -70,14 +103,12 @@ class PublishLedger {
   /// Records memory that an unconfirmed batch uses. admit() refuses batches whose metadata would
   /// take the total `batch_bytes` above max_batch_bytes. `overhead` is all memory beyond the
   /// batch's credit: headers, targets and fan-out copies.
-  void hold(std::uint64_t batch_bytes, std::uint64_t overhead) {
-    batch_bytes_ += batch_bytes;
-    overhead_held_ += overhead;
+  [[nodiscard]] Charge charge_batch(std::uint64_t batch_bytes, std::uint64_t overhead) {
+    total_overhead_ += overhead;
+    return {*this, batch_bytes, overhead};
   }
-  void release(std::uint64_t batch_bytes, std::uint64_t overhead) {
-    batch_bytes_ -= batch_bytes;
-    overhead_released_ += overhead;
-  }
+  /// Records other memory, such as that of a waiting request. It does not affect amplification().
+  [[nodiscard]] Charge charge(std::uint64_t bytes) { return {*this, 0, bytes}; }
 
   bool has_results() const {
     return !confirmed_.empty() || !unroutable_.empty() || !rejected_.empty();
@@ -110,19 +141,18 @@ class PublishLedger {
   /// Returns when the current wait for space began. Requires is_blocked().
   TimePoint blocked_since() const { return blocked_since_; }
 
-  /// Returns the memory used by the unconfirmed publishes.
+  /// Returns the memory used by the unconfirmed publishes and the operations behind them.
   std::uint64_t held_bytes() const {
-    return options_.credit_bytes + published_bytes_ - granted_bytes_ + overhead_held_ -
-           overhead_released_ + waiting_bytes;
+    return options_.credit_bytes + published_bytes_ - granted_bytes_ + charged_bytes_;
   }
   /// Returns the average memory that this session has used per byte of credit.
-  std::uint64_t amplification() const { return 1 + overhead_held_ / (published_bytes_ + 1); }
+  std::uint64_t amplification() const { return 1 + total_overhead_ / (published_bytes_ + 1); }
 
   /// Marks the session as closed, so that its results and unsent publishes can be dropped.
   void close() { closed_ = true; }
   bool closed() const { return closed_; }
 
-  /// True while a Confirm frame is scheduled for this session. PublishPath checks it to avoid
+  /// True while a Confirm frame is scheduled for this session. PublishConfirms checks it to avoid
   /// scheduling a second one.
   bool listed = false;
   /// The bytes that the session has published, including kMessageCost per message, since
@@ -140,8 +170,10 @@ class PublishLedger {
   PipeliningDetector pipelining;
   /// The first rejection by each shard, for Options::resends_in_order.
   std::map<ShardId, v1::Error> lasting_rejections;
-  /// The memory, beyond credit, of this session's input that waits in RoutingScheduler.
-  std::uint64_t waiting_bytes = 0;
+  /// Why the head of the session's queue in PublishQueues waits.
+  v1::ThrottleReason queue_reason = v1::THROTTLE_NONE;
+  /// Set while that queue waits for space in the virtual host, to when it last made progress.
+  std::optional<TimePoint> full_since;
 
  private:
   void refund(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost);
@@ -156,8 +188,8 @@ class PublishLedger {
   std::uint64_t published_bytes_ = 0;
   std::uint64_t granted_bytes_;
   std::uint64_t batch_bytes_ = 0;
-  std::uint64_t overhead_held_ = 0;  // since the session began
-  std::uint64_t overhead_released_ = 0;
+  std::uint64_t charged_bytes_ = 0;
+  std::uint64_t total_overhead_ = 0;  // since the session began
   bool closed_ = false;
   std::vector<NumberRange> confirmed_;
   std::vector<NumberRange> unroutable_;

@@ -34,7 +34,7 @@ class PublishBatches {
   void add(ChannelNumber channel, std::uint64_t number, std::string_view header, BodyView body,
            bool needs_sync, bool waits_for_space = false);
   /// Adds the retained copy of a message as `number`, and the message itself as the next number.
-  /// The message is routed once its copy is stored. See RetainedOrder.
+  /// The message is routed once its copy is stored. See PublishQueues.
   void add_retained(ChannelNumber channel, std::uint64_t number, std::string_view copy_header,
                     std::string_view header, BodyView body, bool needs_sync);
   /// Closes the open batch, and sends the batches for which there is credit.

@@ -86,7 +86,7 @@ MessageSender::Copies MessageSender::end_copies(NumberRange seqs, bool are_store
     auto ended = copies_.extract(entry++);
     const Copy& copy = ended.mapped();
     bytes_ -= copy.memory_bytes();
-    const bool is_late = services_.time.now >= copy.sent_at + RetainedOrder::kMaxWait;
+    const bool is_late = services_.time.now >= copy.sent_at + PublishQueues::kMaxWaitForCopies;
     if (take_if_newest(copy) && are_stored && is_late && repeats_) late.insert(std::move(ended));
   }
   return late;

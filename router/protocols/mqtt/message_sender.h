@@ -13,7 +13,7 @@ namespace segue::router::mqtt {
 /// Adds MQTT messages to a session's batches, each retained one together with its copy for the
 /// retained messages. Not thread-safe.
 ///
-/// If a copy is stored late, its message has gone ahead of it (see RetainedOrder). A subscription
+/// If a copy is stored late, its message has gone ahead of it (see PublishQueues). A subscription
 /// may have read the previous value meanwhile, so the message is then repeated for it. The copy's
 /// outcome waits for that repetition, which could otherwise follow the topic's next value.
 class MessageSender {

@@ -48,9 +48,9 @@ TEST(PublishLedger, RequiresIncreasingSequenceNumbers) {
 TEST(PublishLedger, BoundsTheMemoryOfHeaders) {
   PublishLedger ledger = make_ledger();
   ASSERT_TRUE(ledger.admit(1, 1, 0, 60).is_ok());
-  ledger.hold(60, 0);
+  PublishLedger::Charge charge = ledger.charge_batch(60, 0);
   EXPECT_EQ(ledger.admit(2, 1, 0, 60).code(), Code::kResourceError);
-  ledger.release(60, 0);
+  charge = {};
   EXPECT_TRUE(ledger.admit(2, 1, 0, 60).is_ok());
 }
 

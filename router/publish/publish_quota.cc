@@ -1,0 +1,116 @@
+#include "router/publish/publish_quota.h"
+
+#include <algorithm>
+
+#include "common/names/fence_key.h"
+#include "common/rules/queue_arguments.h"
+#include "router/base/errors.h"
+
+namespace segue::router {
+
+namespace {
+
+// The work of refusing one message (see RoutingBudget).
+constexpr std::uint64_t kOverQuotaWork = 200;
+
+/// Returns the bytes that a message takes in all its queues together.
+std::uint64_t copies_bytes(const IncomingBatch& incoming, std::uint32_t message) {
+  const MessageBatch& batch = *incoming.batch;
+  return incoming.header_of(message).target_count() *
+         (batch.body_size(message) + batch.overhead_per_message());
+}
+
+}  // namespace
+
+std::shared_ptr<const Route> PublishQuota::refusal_of(const IncomingBatch& incoming,
+                                                      const v1::MessageHeader& header,
+                                                      const Route& route) const {
+  if (route.targets.empty()) return nullptr;
+  auto refusal = usage_.refusal(incoming.session.identity().vhost);
+  PublishLedger& ledger = *incoming.session.ledger();
+  if (refusal == nullptr || only_removes_key(header.properties(), route) ||
+      is_urgent_publish(ledger.options().producer_id, incoming.batch->bodies().size()))
+    return nullptr;
+  ledger.report_throttle(v1::THROTTLE_VHOST_QUOTA, context_.time.now);
+  return refusal;
+}
+
+bool PublishQuota::only_removes_key(const v1::Properties& properties, const Route& route) const {
+  if (properties.expiration() != "0" || properties.delay_ms() != 0 ||
+      properties.deliver_at_ms() != 0 || route.targets.size() != 1 || route.targets[0].delayed)
+    return false;
+  const v1::QueueDefinition* const queue =
+      context_.catalog.state().find_queue(route.targets[0].queue);
+  return queue != nullptr && is_set(*queue, kLastValue);
+}
+
+void PublishQuota::apply(IncomingBatch& incoming) {
+  const std::string& vhost = incoming.session.identity().vhost;
+  // The batch will be rejected as a whole if its routes are incomplete.
+  if (!usage_.is_limited(vhost) || incoming.route_bytes > context_.max_fan_out_bytes) return;
+  const MessageBatch& batch = *incoming.batch;
+  std::uint64_t accepted = 0;
+  for (std::uint32_t i = 0; i < batch.count(); ++i) {
+    if (!incoming.received.includes(i)) continue;
+    const std::size_t copies = incoming.header_of(i).target_count();
+    const std::uint64_t bytes = copies_bytes(incoming, i);
+    if (Status fits = copies > 1 ? usage_.check_copies(vhost, bytes, accepted) : Status(); !fits) {
+      incoming.over_quota.emplace(i, std::move(fits));
+    } else {
+      accepted += bytes;
+    }
+  }
+  context_.budget.spend(kOverQuotaWork * incoming.over_quota.size());
+  incoming.quota = usage_.reserve(vhost, accepted);
+  if (incoming.received.waits_for_space) hold_over_quota(incoming);
+}
+
+void PublishQuota::hold_over_quota(IncomingBatch& incoming) {
+  const MessageBatch& batch = *incoming.batch;
+  const auto refusal_at = [&](std::uint32_t message) -> const Status& {
+    const auto copies = incoming.over_quota.find(message);
+    return copies != incoming.over_quota.end() ? copies->second
+                                               : incoming.header_of(message).route->status;
+  };
+  std::uint32_t first = 0;
+  bool has_progress = false;
+  for (; first < batch.count(); ++first) {
+    if (!incoming.received.includes(first)) continue;
+    const Cause* const cause = refusal_at(first).cause();
+    if (cause != nullptr && cause->reason() == Cause::VHOST_FULL) break;
+    has_progress = true;
+  }
+  std::optional<TimePoint>& full_since = incoming.session.ledger()->full_since;
+  if (has_progress) full_since.reset();
+  if (first == batch.count()) return;
+  if (!full_since) full_since = context_.time.now;
+  if (context_.time.now >= *full_since + context_.timeout)
+    return log_dropped(incoming.session, batch.count() - first, refusal_at(first));
+
+  std::vector<bool>& sent = incoming.received.selected;
+  sent.resize(batch.count(), true);
+  incoming.hold_back(incoming.received, PublishWait::kQuota, refusal_at(first).message());
+  std::fill(sent.begin() + first, sent.end(), false);
+  std::fill_n(incoming.rest->received.selected.begin(), first, false);
+  if (incoming.over_quota.contains(first))
+    incoming.rest->needed_bytes = copies_bytes(incoming, first);
+  if (!has_progress) incoming.phase = IncomingBatch::Phase::kDone;
+}
+
+bool PublishQuota::awaits_space(const IncomingBatch& incoming) const {
+  const std::optional<TimePoint>& full_since = incoming.session.ledger()->full_since;
+  if (!full_since || context_.time.now >= *full_since + context_.timeout) return false;
+  const std::string& vhost = incoming.session.identity().vhost;
+  return usage_.refusal(vhost) != nullptr ||
+         (incoming.needed_bytes > 0 && !usage_.check_copies(vhost, incoming.needed_bytes));
+}
+
+void PublishQuota::log_dropped(const Session& session, std::uint64_t count,
+                               const Status& reason) const {
+  context_.log.warn("blocked_publishes_dropped", {{"client", session.identity().client_name},
+                                                  {"address", session.identity().address},
+                                                  {"messages", count},
+                                                  {"reason", reason.message()}});
+}
+
+}  // namespace segue::router
