@@ -292,16 +292,17 @@ std::uint64_t SessionCore::request(Session& session, v1::Request& request) {
     return 0;
   }
   PublishQueues& queues = paths_.publish.queues();
+  const std::uint64_t end_seq = session.ledger()->received_end();
   if (queues.holds_operations(session)) {
     const std::size_t bytes = request.SpaceUsedLong();
-    queues.defer(session, bytes, [this, &session, held = std::move(request)]() mutable {
-      paths_.request.on_request(session, held);
+    queues.defer(session, bytes, [this, &session, end_seq, held = std::move(request)]() mutable {
+      paths_.request.on_request(session, held, end_seq);
     });
     return 0;
   }
   const RoutingBudget& budget = paths_.publish.budget();
   const std::uint64_t before = budget.spent();
-  paths_.request.on_request(session, request);
+  paths_.request.on_request(session, request, end_seq);
   const std::uint64_t work = budget.spent() - before;
   if (work > 0 && budget.exhausted()) queues.end_turn(session);
   return work;

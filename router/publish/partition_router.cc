@@ -134,6 +134,14 @@ PartitionRouter::Line& PartitionRouter::add_waiting(QueueId queue, Piece piece) 
   return line;
 }
 
+bool PartitionRouter::has_waiting_before(SessionId session, QueueId queue,
+                                         std::uint64_t end_seq) const {
+  const auto line = lines_.find({session, queue});
+  return line != lines_.end() && std::ranges::any_of(line->second.waiting, [&](const Piece& piece) {
+           return piece.whole->original.seq(piece.positions.front()) < end_seq;
+         });
+}
+
 bool PartitionRouter::awaits_first_split(const v1::QueueDefinition& queue) {
   if (split_marks_.size() > 2 * catalog_.state().partition_count()) {
     std::erase_if(split_marks_, [this](const auto& mark) {

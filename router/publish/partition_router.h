@@ -45,6 +45,8 @@ class PartitionRouter final : private InflightPublishes::Listener {
   const InflightPublishes& shards() const { return shards_; }
 
   void submit(std::unique_ptr<PendingPublish> publish);
+  /// Returns true if a message of the session before `end_seq` waits for the queue's resize.
+  bool has_waiting_before(SessionId session, QueueId queue, std::uint64_t end_seq) const;
   /// Drops the unsent publishes of a closed session.
   void forget(PublishLedger& ledger);
   /// Sends the messages that need not wait any longer, and rejects those that have timed out.

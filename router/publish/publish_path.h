@@ -27,6 +27,13 @@ class PublishPath {
   /// Handles a Publish frame. Closes the session on a protocol violation.
   void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies,
                   PublishOptions options);
+  /// Returns true if the session has a publish before `end_seq` that may go to the queue, and that
+  /// has not been submitted to shards().
+  bool has_unsubmitted(const Session& session, QueueId queue, std::uint64_t end_seq) const {
+    return session.ledger()->admitted_end() < end_seq ||
+           queues_.has_batch_before(session.id(), end_seq) ||
+           partitions_.has_waiting_before(session.id(), queue, end_seq);
+  }
   /// Returns true if the session has a publish to the queue that is not stored yet, and that was
   /// submitted before shards() returned `mark`.
   bool is_publishing(const Session& session, const v1::QueueDefinition& queue,

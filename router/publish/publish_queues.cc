@@ -83,6 +83,16 @@ void PublishQueues::push(Session& session, Entry entry) {
   if (is_head) serve(session.id());
 }
 
+bool PublishQueues::has_batch_before(SessionId session, std::uint64_t end_seq) const {
+  const auto found = queues_.find(session);
+  if (found == queues_.end()) return false;
+  for (const Entry& entry : found->second.entries) {
+    // The entries that never overtake are the batches in publish order.
+    if (!entry.may_overtake(PublishWait::kOrder)) return entry.batch->received.first_seq < end_seq;
+  }
+  return false;
+}
+
 bool PublishQueues::holds_operations(const Session& session) const {
   const auto found = queues_.find(session.id());
   return found != queues_.end() && is_brief(found->second.wait);

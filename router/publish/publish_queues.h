@@ -41,6 +41,8 @@ class PublishQueues {
   /// so that the subscribers of two writers end with the retained value. See docs/design/mqtt.md.
   void add_retained(Session& session, ReceivedBatch received, std::vector<bool> copies);
 
+  /// Returns true if the session's queue has a batch that begins before `end_seq`.
+  bool has_batch_before(SessionId session, std::uint64_t end_seq) const;
   /// Returns true if the session's requests and settles must be passed to defer().
   bool holds_operations(const Session& session) const;
   /// Queues a request or a settle. Its `bytes` count as the session's memory.

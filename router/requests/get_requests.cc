@@ -12,17 +12,18 @@ constexpr Duration kMaxWaitForPublish = std::chrono::seconds(1);
 
 }  // namespace
 
-void GetRequests::get(const RequestContext& context, const Session& session,
-                      const v1::Get& request) {
+void GetRequests::get(const RequestContext& context, const Session& session, const v1::Get& request,
+                      std::uint64_t end_seq) {
   const auto queue = lookup_.usable(context, request.queue());
   if (!queue) return context.fail(queue.status(), request.queue());
-  const std::uint64_t mark = publishes_.shards().mark();
+  const QueueId id((*queue)->id());
   // Check this first, because the publish may be confirmed before the empty reply is handled.
-  if (!publishes_.is_publishing(session, **queue, mark))
+  std::optional<std::uint64_t> mark;
+  if (!publishes_.has_unsubmitted(session, id, end_seq)) mark = publishes_.shards().mark();
+  if (mark && !publishes_.is_publishing(session, **queue, *mark))
     return gets_.get(context, **queue, request.no_ack());
-  const auto on_reply = [this,
-                         waiting = Waiting{context, request, mark, time_.now + kMaxWaitForPublish}](
-                            v1::Reply& reply, const SharedBytes* body) {
+  const Waiting waiting{context, request, id, end_seq, time_.now + kMaxWaitForPublish, mark};
+  const auto on_reply = [this, waiting](v1::Reply& reply, const SharedBytes* body) {
     if (reply.has_error() || reply.get_ok().found())
       return waiting.context.reply(std::move(reply), body);
     waiting_.push_back(waiting);
@@ -35,10 +36,14 @@ bool GetRequests::try_again(Waiting& waiting) {
   const Session* const session = sessions_.find(context.session());
   if (session == nullptr || session->ended()) return true;
   const bool may_wait = time_.now < waiting.deadline;
+  if (may_wait && !waiting.mark) {
+    if (publishes_.has_unsubmitted(*session, waiting.queue, waiting.end_seq)) return false;
+    waiting.mark = publishes_.shards().mark();
+  }
   const std::uint64_t granted = session->ledger()->granted_bytes();
   if (may_wait && std::exchange(waiting.checked_at_bytes, granted) == granted) return false;
   const auto queue = lookup_.usable(context, waiting.request.queue());
-  if (queue && may_wait && publishes_.is_publishing(*session, **queue, waiting.mark)) return false;
+  if (queue && may_wait && publishes_.is_publishing(*session, **queue, *waiting.mark)) return false;
   const Status allowed =
       queue ? check_read_access(lookup_.catalog().state().users(), session->principal(), **queue)
             : queue.status();

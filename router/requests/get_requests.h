@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <list>
+#include <optional>
 
 #include "router/catalog/queue_lookup.h"
 #include "router/delivery/get_path.h"
@@ -11,8 +12,8 @@
 namespace segue::router {
 
 /// Passes Get requests to GetPath. If one finds its queue empty while an earlier publish of the
-/// same session to that queue is being stored, it waits up to a second for that publish and asks
-/// again. Not thread-safe.
+/// same session has not been routed, or is on its way to that queue, it waits up to a second for
+/// that publish and asks again. Not thread-safe.
 class GetRequests {
  public:
   /// The references must outlive this object.
@@ -20,7 +21,9 @@ class GetRequests {
               SessionTable& sessions, const LoopTime& time)
       : lookup_(lookup), gets_(gets), publishes_(publishes), sessions_(sessions), time_(time) {}
 
-  void get(const RequestContext& context, const Session& session, const v1::Get& request);
+  /// The session's publishes before `end_seq` are the earlier ones.
+  void get(const RequestContext& context, const Session& session, const v1::Get& request,
+           std::uint64_t end_seq);
   /// Retries each waiting get whose earlier publish has been stored, or that has timed out.
   void end_iteration();
 
@@ -28,8 +31,11 @@ class GetRequests {
   struct Waiting {
     RequestContext context;
     v1::Get request;
-    std::uint64_t mark;  // see InflightPublishes::mark()
+    QueueId queue;
+    std::uint64_t end_seq;
     TimePoint deadline;
+    /// The InflightPublishes::mark() that covers the earlier publishes, once all are submitted.
+    std::optional<std::uint64_t> mark;
     /// The session's PublishLedger::granted_bytes() at the last check. It grows with each outcome.
     std::uint64_t checked_at_bytes = 0;
   };

@@ -8,7 +8,7 @@
 
 namespace segue::router {
 
-void RequestPath::on_request(Session& session, v1::Request& request) {
+void RequestPath::on_request(Session& session, v1::Request& request, std::uint64_t end_seq) {
   const auto pending = in_flight_.find(session.id());
   const bool too_many = pending != in_flight_.end() && pending->second >= max_in_flight_;
   const RequestPool::Reservation memory = pool_.reserve(session.id(), request);
@@ -37,7 +37,7 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
   }
   if (!request.has_trace() || !handlers_.traces.is_running(request.trace(), context.vhost()))
     audit_read(audit_, session, request);
-  dispatch(context, session, request);
+  dispatch(context, session, request, end_seq);
 }
 
 RequestContext RequestPath::begin(const Session& session, const RequestPool::Reservation& memory,
@@ -74,7 +74,8 @@ void RequestPath::send_reply(SessionId session_id, std::uint64_t request_id, v1:
   session->send(frame, &parts);
 }
 
-void RequestPath::dispatch(const RequestContext& context, Session& session, v1::Request& request) {
+void RequestPath::dispatch(const RequestContext& context, Session& session, v1::Request& request,
+                           std::uint64_t end_seq) {
   switch (request.operation_case()) {
     case v1::Request::kExchangeDeclare:
       return handlers_.topology.exchange_declare(context, *request.mutable_exchange_declare());
@@ -109,7 +110,7 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
     case v1::Request::kQos:
       return handlers_.delivery.qos(context, session, request.qos());
     case v1::Request::kGet:
-      return handlers_.gets.get(context, session, request.get());
+      return handlers_.gets.get(context, session, request.get(), end_seq);
     case v1::Request::kListQueues:
       return handlers_.lists.queues(context, request.list_queues());
     case v1::Request::kListAttention:

@@ -52,8 +52,9 @@ class RequestPath {
 
   void set_max_in_flight(std::uint32_t requests) { max_in_flight_ = requests; }
 
-  /// Handles a request. May move from `request`.
-  void on_request(Session& session, v1::Request& request);
+  /// Handles a request. May move from `request`. `end_seq` is the session's
+  /// PublishLedger::received_end() when the request arrived.
+  void on_request(Session& session, v1::Request& request, std::uint64_t end_seq);
   void end_session(const Session& session) { in_flight_.erase(session.id()); }
   /// Returns true if the session has pending requests.
   bool has_pending(const Session& session) const { return in_flight_.contains(session.id()); }
@@ -65,7 +66,8 @@ class RequestPath {
                        const v1::Request& request, bool allowed);
   void send_reply(SessionId session, std::uint64_t request_id, v1::Reply& reply,
                   const SharedBytes* body);
-  void dispatch(const RequestContext& context, Session& session, v1::Request& request);
+  void dispatch(const RequestContext& context, Session& session, v1::Request& request,
+                std::uint64_t end_seq);
 
   std::uint32_t max_in_flight_;
   RequestPool& pool_;

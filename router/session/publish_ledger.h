@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -117,6 +118,11 @@ class PublishLedger {
   /// in the client's publish credit, as a running total of bytes since the session began.
   void take_results(v1::Confirm& confirm);
 
+  /// Returns the sequence number after the last admitted message, or after the last one that the
+  /// client has sent. They differ while PublishBatches waits for credit.
+  std::uint64_t admitted_end() const { return next_seq_; }
+  std::uint64_t received_end() const { return std::max(next_seq_, received_end_); }
+  void set_received_end(std::uint64_t seq) { received_end_ = seq; }
   /// Returns the number of messages admitted since the session began.
   std::uint64_t published() const { return published_; }
   std::uint64_t unconfirmed() const { return unconfirmed_; }
@@ -183,6 +189,7 @@ class PublishLedger {
 
   Options options_;
   std::uint64_t next_seq_ = 1;
+  std::uint64_t received_end_ = 0;
   std::uint64_t published_ = 0;
   std::uint64_t unconfirmed_ = 0;
   std::uint64_t published_bytes_ = 0;

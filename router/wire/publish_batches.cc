@@ -81,10 +81,11 @@ void PublishBatches::send_waiting() {
   for (; !waiting_.empty(); waiting_.pop_front()) {
     Session* const session = link_.session();
     auto& [publish, bodies, count, options] = waiting_.front();
-    if (session == nullptr || paused_ || !core_.accepts_publishes(*session) ||
+    if (session == nullptr) return;
+    if (paused_ || !core_.accepts_publishes(*session) ||
         !session->ledger()->has_room(count, bodies.size() + kMessageCost * count,
                                      publish.batch().size())) {
-      return;
+      return session->ledger()->set_received_end(next_seq_);
     }
     waiting_bytes_ -= publish.batch().size() + bodies.size();
     publish.set_settled_below(std::min(runs_.begin()->second.first_seq, kept_from_));

@@ -71,6 +71,45 @@ class PublishQueuesTest : public RouterFixture {
     const_cast<CatalogView&>(router->catalog()).set_lease_end(wall_ms);
   }
 
+  /// Answers n1's requests as for empty queues, and returns the number of gets among them.
+  int answer_gets() {
+    int count = 0;
+    for (auto requests = n1.requests(); !requests.empty(); requests = n1.requests()) {
+      v1::NodeFrame frame;
+      for (const v1::QueueRequest& request : requests) {
+        if (request.has_vhost_bytes()) continue;
+        frame.mutable_queue_replies()->add_replies()->set_request_id(request.request_id());
+        count += request.has_get() ? 1 : 0;
+      }
+      if (frame.has_queue_replies()) from_node("n1", frame);
+    }
+    return count;
+  }
+  void get(const std::string& queue) {
+    v1::Request request;
+    request.mutable_get()->set_queue(queue);
+    client->request(1, request);
+  }
+  /// Discards the client's frames, and returns true if one of them was a reply.
+  bool has_reply() {
+    bool found = false;
+    while (!client->quiet()) found |= client->next().has_reply();
+    return found;
+  }
+  /// Expects that a get from `a` reaches the node at once, and that its empty reply is held back.
+  void expect_waiting_get() {
+    get("a");
+    EXPECT_EQ(answer_gets(), 1);
+    EXPECT_FALSE(has_reply());
+  }
+  /// Expects that the get is repeated as soon as the publish with `body` is stored.
+  void expect_repeated_get(const std::string& body) {
+    EXPECT_EQ(answer_gets(), 0);
+    EXPECT_EQ(store(), body);
+    EXPECT_EQ(answer_gets(), 1);
+    EXPECT_TRUE(has_reply());
+  }
+
   std::optional<TestClient> client;
   SessionId session;
   std::uint64_t next_seq = 1;
@@ -114,6 +153,68 @@ TEST_F(PublishQueuesTest, RetainedMessagesLeaveInTheOrderOfTheirCopies) {
   EXPECT_EQ(store(), "");
   confirm("n2", copies[0].publish.batch_id());
   EXPECT_EQ(store(), "1234");
+}
+
+TEST_F(PublishQueuesTest, AnEmptyGetWaitsForAPublishThatWaitsForTheCatalog) {
+  set_lease_end(0);
+  publish(session, {{"amq.fanout", "", "1"}});
+  expect_waiting_get();
+  advance(std::chrono::milliseconds(50));
+  expect_repeated_get("1");
+}
+
+TEST_F(PublishQueuesTest, AnEmptyGetWaitsForAPublishThatWaitsForSpace) {
+  report_usage(1000);
+  publish(session, {{"", "a", "1"}}, {.waits_for_space = true});
+  expect_waiting_get();
+  report_usage(0);
+  expect_repeated_get("1");
+}
+
+TEST_F(PublishQueuesTest, AnEmptyGetWaitsForAPublishThatWaitsForItsCopy) {
+  publish_retained(session, "1");
+  expect_waiting_get();
+  confirm("n2", n2.publishes().at(0).publish.batch_id());
+  expect_repeated_get("1");
+}
+
+TEST_F(PublishQueuesTest, AnEmptyGetWaitsForAPublishThatWaitsForAResize) {
+  publish(session, {{"", "b", "1"}});
+  const std::uint64_t earlier = n1.publishes().at(0).publish.batch_id();
+  // The first split waits for the earlier publishes to the queue's shard.
+  create_queue("split", 1);
+  v1::Partition& partition = *queues["split"].add_partitions();
+  partition.set_id(100);
+  partition.set_count(1);
+  *next_entry().add_changes()->mutable_queue_updated() = queues["split"];
+  feed();
+  publish(session, {{"", "split", "2"}});
+  ASSERT_EQ(store(), "");
+  get("split");
+  EXPECT_EQ(answer_gets(), 1);
+  EXPECT_FALSE(has_reply());
+  confirm("n1", earlier);
+  expect_repeated_get("2");
+}
+
+TEST_F(PublishQueuesTest, AnEmptyGetStopsWaitingOnceThePublishIsRoutedElsewhere) {
+  set_lease_end(0);
+  publish(session, {{"amq.fanout", "", "1"}});
+  get("b");
+  EXPECT_EQ(answer_gets(), 1);
+  EXPECT_FALSE(has_reply());
+  advance(std::chrono::milliseconds(50));
+  EXPECT_EQ(answer_gets(), 1);
+  EXPECT_TRUE(has_reply());
+}
+
+TEST_F(PublishQueuesTest, AnEmptyGetWaitsForAtMostASecond) {
+  report_usage(1000);
+  publish(session, {{"", "a", "1"}}, {.waits_for_space = true});
+  expect_waiting_get();
+  advance(std::chrono::seconds(1));
+  EXPECT_EQ(answer_gets(), 1);
+  EXPECT_TRUE(has_reply());
 }
 
 }  // namespace

@@ -23,8 +23,8 @@ class LineWriter : public OutputBuffer {
 constexpr ProtocolProfile kLineProfile{
     .name = "lines", .dialect = {.resends_in_order = true}, .max_header_bytes = 1024};
 
-/// The commands are "LOGIN user password", "PUBLISH queue body", "CONSUME queue", "ACK tag" and
-/// "QUIT".
+/// The commands are "LOGIN user password", "PUBLISH queue body", "CONSUME queue", "GET queue",
+/// "ACK tag" and "QUIT".
 class LineConnection final : public SessionConnection {
  public:
   LineConnection(const WireServices& services, const tcp::SocketEvent& opened,
@@ -83,6 +83,13 @@ class LineConnection final : public SessionConnection {
       request.mutable_consume()->set_queue(first);
       context_.requests.send(std::move(request), [this](v1::Reply& reply, const SharedBytes&) {
         output_.line(reply.has_error() ? "ERROR " + reply.error().text() : "CONSUMING");
+      });
+    } else if (command == "GET") {
+      v1::Request request;
+      request.mutable_get()->set_queue(first);
+      context_.batches.flush();
+      context_.requests.send(std::move(request), [this](v1::Reply& reply, const SharedBytes&) {
+        output_.line(reply.get_ok().found() ? "FOUND" : "EMPTY");
       });
     } else if (command == "ACK" && tags_.mark(std::stoull(first), false, v1::OUTCOME_ACK)) {
       for (const DeliveryTags::Run& run : tags_.take_marked())
@@ -190,6 +197,27 @@ TEST_F(WireProtocolTest, AnswersACloseAfterTheEarlierPublishes) {
   router->end_iteration();
   EXPECT_EQ(received(), "CONFIRMED 1\nBYE\n");
   EXPECT_TRUE(peer->closed);
+}
+
+TEST_F(WireProtocolTest, AnEmptyGetWaitsForAPublishThatWaitsForCredit) {
+  const auto answer_get = [&] {
+    v1::NodeFrame frame;
+    v1::QueueReply& reply = *frame.mutable_queue_replies()->add_replies();
+    reply.set_request_id(n1.requests().at(0).request_id());
+    from_node("n1", frame);
+  };
+  config.limits.max_unconfirmed = 1;
+  router->set_limits(config);
+  create_queue("b", 2);
+  send("LOGIN ann secret\nPUBLISH b first\n");
+  send("PUBLISH a second\nGET a\n");
+  answer_get();
+  ASSERT_EQ(received(), "WELCOME\n");
+  confirm("n2", n2.publishes().at(0).publish.batch_id());
+  EXPECT_TRUE(n1.requests().empty());
+  confirm("n1", n1.publishes().at(0).publish.batch_id());
+  answer_get();
+  EXPECT_EQ(received(), "CONFIRMED 1\nCONFIRMED 2\nEMPTY\n");
 }
 
 v1::ShardConfirm& add_refusal(v1::NodeFrame& frame, const FakeNode::Publish& sent) {

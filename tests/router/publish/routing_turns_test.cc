@@ -6,7 +6,7 @@
 namespace segue::router {
 namespace {
 
-class RoutingSchedulerTest : public RouterFixture {
+class RoutingTurnsTest : public RouterFixture {
  protected:
   static constexpr int kMessages = 200;
   static constexpr int kPatterns = 50;
@@ -40,7 +40,7 @@ class RoutingSchedulerTest : public RouterFixture {
   std::optional<TestClient> busy;
 };
 
-TEST_F(RoutingSchedulerTest, ServesOtherSessionsDuringAnExpensiveBatch) {
+TEST_F(RoutingTurnsTest, ServesOtherSessionsDuringAnExpensiveBatch) {
   busy->publish(1, expensive_batch());
   TestClient other(*router, clients, "other");
   other.open();
@@ -56,7 +56,7 @@ TEST_F(RoutingSchedulerTest, ServesOtherSessionsDuringAnExpensiveBatch) {
   EXPECT_EQ(text_of(busy->next_confirm().confirmed()), "1-200");
 }
 
-TEST_F(RoutingSchedulerTest, KeepsTheOrderOfASessionsPublishesAndRequests) {
+TEST_F(RoutingTurnsTest, KeepsTheOrderOfASessionsPublishesAndRequests) {
   busy->publish(1, expensive_batch());
   busy->publish_to("busy", kMessages + 1);
   v1::Request purge;
@@ -72,7 +72,30 @@ TEST_F(RoutingSchedulerTest, KeepsTheOrderOfASessionsPublishesAndRequests) {
   EXPECT_EQ(n1.requests().size(), 1u);
 }
 
-TEST_F(RoutingSchedulerTest, DropsTheWorkOfAClosedSession) {
+TEST_F(RoutingTurnsTest, AnEmptyGetWaitsOnlyForEarlierPublishes) {
+  const auto get = [&](const std::string& queue) {
+    v1::Request request;
+    request.mutable_get()->set_queue(queue);
+    busy->request(1, request);
+  };
+  const auto answer_get = [&](const std::string& name, FakeNode& node) {
+    v1::NodeFrame frame;
+    frame.mutable_queue_replies()->add_replies()->set_request_id(
+        node.requests().at(0).request_id());
+    from_node(name, frame);
+  };
+  busy->publish(1, expensive_batch());
+  get("busy");
+  get("other");
+  busy->publish_to("other", kMessages + 1);
+  finish();
+  answer_get("n1", n1);
+  EXPECT_TRUE(busy->quiet());
+  answer_get("n2", n2);
+  EXPECT_FALSE(busy->next_reply().has_error());
+}
+
+TEST_F(RoutingTurnsTest, DropsTheWorkOfAClosedSession) {
   busy->publish(1, expensive_batch());
   ASSERT_TRUE(router->has_pending_work());
   v1::ClientFrame close;
@@ -83,7 +106,7 @@ TEST_F(RoutingSchedulerTest, DropsTheWorkOfAClosedSession) {
   EXPECT_EQ(router->session_count(), 0u);
 }
 
-TEST_F(RoutingSchedulerTest, SendsABatchForVeryManyQueuesInChunks) {
+TEST_F(RoutingTurnsTest, SendsABatchForVeryManyQueuesInChunks) {
   for (int i = 0; i < 512; ++i) {
     create_queue(std::to_string(i), 0);
     create_binding("amq.fanout", std::to_string(i), "");
@@ -102,7 +125,7 @@ TEST_F(RoutingSchedulerTest, SendsABatchForVeryManyQueuesInChunks) {
   EXPECT_EQ(text_of(busy->next_confirm().confirmed()), "1025-1500");
 }
 
-TEST_F(RoutingSchedulerTest, RejectsARoutingKeyWithTooManyWords) {
+TEST_F(RoutingTurnsTest, RejectsARoutingKeyWithTooManyWords) {
   busy->publish(1, {{"amq.topic", std::string(256, '.')}});
   EXPECT_EQ(busy->next_confirm().rejected().at(0).error().code(), number(Code::kContentTooLarge));
 }
