@@ -21,6 +21,7 @@
 #include "router/core/session_core.h"
 #include "router/delivery/delivery_path.h"
 #include "router/flow/delivery_memory.h"
+#include "router/flow/upload_memory.h"
 #include "router/login/authenticator.h"
 #include "router/login/token_verifier.h"
 #include "router/memory/memory_governor.h"
@@ -74,6 +75,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         request_pool(shares.request_bytes()),
         incarnation(random.next_u64()),
         delivery_memory(shares.max_session_bytes(), time),
+        upload_memory(shares.max_session_bytes(), time),
         sessions(random.next_u64() << kSessionNumberBits),
         // Wait for the catalog leader for only half the request timeout, so that the client gets a
         // reply before its own timeout expires.
@@ -96,7 +98,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 usage, routes),
         delivery(config.limits, shares.partition_subscriptions(), config.timeouts.request, catalog,
                  routes, sessions, node_requests, delivery_memory, time, log),
-        memory(shares, sessions, delivery, delivery_memory, publish.shards(), time, log),
+        memory(shares, config.timeouts.shard_unavailable_timeout, sessions, delivery,
+               delivery_memory, upload_memory, publish.shards(), time, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
         peers(router_id, catalog, nodes, sessions, time,
               [this](const v1::RouterQuery& query) { return answer(query); }),
@@ -131,7 +134,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 router_id},
                core, clients, time, log),
         wire_config(config),
-        wire({wire_config, shares, incarnation, core, catalog, peers, fences, time, log}) {
+        wire({wire_config, shares, incarnation, core, catalog, peers, fences, upload_memory, time,
+              log}) {
     catalog.set_observer(this);
     memory.set_max_sessions(config.limits.max_sessions);
     if (tokens.enabled()) audit.enable();
@@ -239,6 +243,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   const std::uint64_t incarnation;
   NodeTable nodes;
   DeliveryMemory delivery_memory;
+  UploadMemory upload_memory;
   SessionTable sessions;
   CatalogView catalog;
   AuditLog audit;
@@ -497,7 +502,6 @@ void Router::on_tick() {
   components_->exclusive.on_tick();
   components_->departed.on_tick();
   components_->memory.on_tick();
-  components_->delivery_memory.set_budget(components_->memory.budget());
   components_->delivery_memory.on_tick();
   components_->catalog_requests.set_short_of_memory(components_->memory.exhausted());
   components_->core.set_room_for_lightweight(components_->memory.has_room_for_lightweight());
@@ -555,6 +559,7 @@ void Router::end_iteration() {
     components_->core.end_iteration();
     components_->fences.end_iteration();
     components_->delivery_memory.end_iteration();
+    components_->upload_memory.end_iteration();
     components_->nodes.flush(components_->catalog.state(), components_->time.now);
     used_core = components_->wire.end_iteration();
   } while (used_core || components_->node_went_down);
@@ -611,6 +616,10 @@ std::uint64_t Router::session_bytes() const {
 
 std::uint64_t Router::delivery_bytes() const {
   return components_->delivery_memory.used_bytes();
+}
+
+std::uint64_t Router::upload_bytes() const {
+  return components_->upload_memory.used_bytes();
 }
 
 std::size_t Router::session_count() const {

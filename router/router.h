@@ -122,6 +122,8 @@ class Router {
   std::uint64_t session_bytes() const;
   /// Returns the memory that is reserved for deliveries, except for the nodes' standing credit.
   std::uint64_t delivery_bytes() const;
+  /// Returns the memory that is reserved for messages that have only partly arrived.
+  std::uint64_t upload_bytes() const;
 
   // ---- for tests and logs
 

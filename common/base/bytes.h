@@ -134,18 +134,23 @@ class BodyView {
   const SharedBytes* source_ = nullptr;
 };
 
-/// Appends `bytes` to a string that is expected to reach `total` bytes. If it does, it has no spare
-/// capacity, and few bytes have been moved. `total` can come from a client, so the capacity stays
-/// within four times the bytes that have really arrived.
-inline void append_towards(std::string& to, std::string_view bytes, std::size_t total) {
+/// Returns the capacity for `needed` bytes of a string that is expected to reach `total` bytes. It
+/// is at most `total`. That size can come from a client, so it is also at most four times `needed`.
+inline std::size_t capacity_towards(std::size_t needed, std::size_t total) {
   constexpr std::size_t kGrowth = 4;
+  std::size_t capacity = total;
+  while (capacity / kGrowth >= needed) capacity /= kGrowth;
+  return capacity;
+}
+
+/// Appends `bytes` to a string that is expected to reach `total` bytes. If it does, it has no spare
+/// capacity, and few bytes have been moved.
+inline void append_towards(std::string& to, std::string_view bytes, std::size_t total) {
   const std::size_t needed = to.size() + bytes.size();
   if (needed > to.capacity() && needed <= total) {
-    std::size_t capacity = total;
-    while (capacity / kGrowth >= needed) capacity /= kGrowth;
     // On `to` itself, reserve() would at least double the capacity.
     std::string larger;
-    larger.reserve(capacity);
+    larger.reserve(capacity_towards(needed, total));
     to.swap(larger.append(to));
   }
   to += bytes;

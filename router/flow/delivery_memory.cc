@@ -114,8 +114,8 @@ DeliveryMemory::Served DeliveryMemory::serve(Line& line, MemoryPool& pool) {
     const auto next = std::ranges::min_element(
         line, {}, [&](const Demand& demand) { return pool.held_by(demand.request.vhost()); });
     const std::string& vhost = next->request.vhost();
-    // No later demand overtakes this one, even if it would fit.
-    if (!pool.admits(vhost, next->request.bytes()))
+    // No later demand overtakes this one. An empty pool takes a message of any size.
+    if (pool.used() > 0 && !pool.fits(vhost, next->request.bytes()))
       return pool.is_within_share(vhost) ? Served::kPoolIsFull : Served::kAllThatMay;
     const std::uint64_t bytes =
         std::max(next->request.bytes(),

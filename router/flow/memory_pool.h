@@ -30,12 +30,11 @@ class MemoryPool {
   std::uint64_t room_for(std::string_view vhost) const;
   /// Returns true if the virtual host holds no more than is free.
   bool is_within_share(std::string_view vhost) const { return held_by(vhost) <= free(); }
-  /// Returns true if the virtual host may take `bytes` for one message. An empty pool admits a
-  /// message of any size.
-  bool admits(std::string_view vhost, std::uint64_t bytes) const {
-    return used_ == 0 || (bytes <= free() && is_within_share(vhost));
+  /// Returns true if the virtual host may take `bytes` for one message.
+  bool fits(std::string_view vhost, std::uint64_t bytes) const {
+    return bytes <= free() && is_within_share(vhost);
   }
-  /// Takes the memory whether or not admits() is true. The result must not outlive the pool.
+  /// Takes the memory whether or not it fits(). The result must not outlive the pool.
   Reservation reserve(std::string_view vhost, std::uint64_t bytes);
 
   /// Returns true if memory has become free since the previous call.

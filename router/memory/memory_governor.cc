@@ -4,7 +4,8 @@
 
 #include <algorithm>
 #include <bit>
-#include <functional>
+#include <map>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -21,6 +22,7 @@ constexpr std::chrono::seconds kMaxStall{30};
 constexpr std::chrono::seconds kMaxCheckInterval{5};
 // Reading less than this is no progress, because it may be only heartbeats.
 constexpr std::uint64_t kMinProgressBytes = 1024;
+constexpr std::uint64_t kBusySessionBytes = 32 << 10;  // about that of a busy session with TLS
 
 std::uint64_t left_after(std::uint64_t total, std::uint64_t used) {
   return total - std::min(total, used);
@@ -44,6 +46,36 @@ void send_window(Session& session, std::uint64_t memory_bytes, std::uint64_t max
   session.send(frame);
 }
 
+std::string text_of(Closure::Reason reason, std::uint64_t bytes) {
+  switch (reason) {
+    case Closure::Reason::kCannotSettle:
+      return "the connection's publishes wait for space, so it cannot acknowledge its deliveries; "
+             "publish and consume on separate connections";
+    case Closure::Reason::kAbandoned:
+      return "the connection ended while it waited for space";
+    case Closure::Reason::kStoppedReading:
+      return fmt::format(
+          "the client has read nothing for {} s, while other clients wait for the "
+          "memory of its messages",
+          kMaxStall.count());
+    case Closure::Reason::kStalledUpload:
+      return "less than a tenth of the client's message has arrived in 30 s, while other clients "
+             "wait for its memory";
+    case Closure::Reason::kTooManyBlocked:
+      return "too many publishers are waiting for space at this router; free some space, or use "
+             "publisher confirms";
+    case Closure::Reason::kTooManySessions:
+      return "the router is short of memory for its sessions; use another, or raise its "
+             "memory_limit";
+    case Closure::Reason::kHoldsTheMost:
+      break;
+  }
+  return fmt::format(
+      "the router is short of memory and this session holds the most ({} bytes); "
+      "keep fewer messages in flight or raise the router's memory_limit",
+      bytes);
+}
+
 }  // namespace
 
 void MemoryGovernor::on_tick() {
@@ -53,7 +85,6 @@ void MemoryGovernor::on_tick() {
   if (is_tight ||
       ticks_ * kSessionsPerTick + input_bytes_ / kInputBytesPerSession >= sessions_.active_count())
     review();
-  if (time_.now >= next_reader_check_ && delivery_memory_.has_waiters()) close_stalled_readers();
 }
 
 std::uint64_t MemoryGovernor::awaited_bytes_of(const Session& session) const {
@@ -63,40 +94,9 @@ std::uint64_t MemoryGovernor::awaited_bytes_of(const Session& session) const {
                     deliveries_.unawaited_bytes(session));
 }
 
-void MemoryGovernor::close_stalled_readers() {
-  next_reader_check_ = time_.now + std::chrono::seconds(1);
-  std::erase_if(readers_, [this](const auto& reader) {
-    return time_.now > reader.second.checked_at + kMaxCheckInterval;
-  });
-  std::vector<std::pair<Session*, std::uint64_t>> stalled;
-  std::uint64_t holders = 0;
-  std::uint64_t total_bytes = 0;
-  sessions_.for_each([&](Session& session) {
-    if (!session.open() || session.ended()) return;
-    const std::optional<std::uint64_t> position = session.output().read_position();
-    const std::uint64_t bytes = position ? awaited_bytes_of(session) : 0;
-    if (bytes == 0) return;
-    ++holders;
-    total_bytes += bytes;
-    if (has_stalled(session, *position)) stalled.emplace_back(&session, bytes);
-  });
-  for (const auto& [session, bytes] : stalled) {
-    // Closing a session with far less than the average would not end anyone's wait.
-    if (bytes < total_bytes / holders / 2) continue;
-    close(*session, bytes,
-          fmt::format("the client has read nothing for {} s, while other clients wait for the "
-                      "memory of its messages",
-                      kMaxStall.count()));
-  }
-}
-
-bool MemoryGovernor::has_stalled(const Session& session, std::uint64_t position) {
-  const Reader current{position, time_.now, time_.now};
-  Reader& reader = readers_.try_emplace(session.id(), current).first->second;
-  if (position >= reader.position + kMinProgressBytes) reader = current;
-  reader.checked_at = time_.now;
-  const TimePoint since = std::max(reader.since, session.consumed_at());
-  return time_.now - time_.recent_pause >= since + kMaxStall;
+std::uint64_t MemoryGovernor::own_bytes_of(const Session& session) const {
+  return session.ledger()->held_bytes() + deliveries_.held_bytes(session) +
+         session.output().unsent_bytes();
 }
 
 void MemoryGovernor::review() {
@@ -104,23 +104,20 @@ void MemoryGovernor::review() {
   ticks_ = 0;
   held_ = sessions_.idle_bytes();
   std::uint64_t shared = 0;
+  std::uint64_t draining = 0;
+  bool has_blocked = false;
   std::vector<std::pair<Session*, std::uint64_t>> idle;
   std::vector<Session*> publishers;
-  std::vector<Session*> blocked;
-  std::uint64_t may_block = 0;
-  std::vector<BulkWindow::Publisher> published;  // parallel to `publishers`
   sessions_.for_each_active([&](Session& session) {
     if (!session.open() || session.ended()) return;
     const std::uint64_t bytes = own_bytes_of(session);
     held_ += bytes;
     shared += session.shared_bytes();
-    PublishLedger& ledger = *session.ledger();
+    const PublishLedger& ledger = *session.ledger();
     if (ledger.recent_bytes > 0 || ledger.unconfirmed() > 0) {
-      ledger.report_throttle(ledger.current_limit(), time_.now);
       publishers.push_back(&session);
-      may_block += ledger.may_block ? 1 : 0;
-      if (ledger.is_blocked(time_.now)) blocked.push_back(&session);
-      published.push_back({std::exchange(ledger.recent_bytes, 0), ledger.bulk_at});
+      has_blocked |= ledger.is_blocked(time_.now);
+      if (!ledger.is_blocked(time_.now)) draining += ledger.held_bytes();
     } else if (ledger.held_bytes() == 0 && session.output().is_idle()) {
       idle.emplace_back(&session, bytes);
     }
@@ -129,108 +126,157 @@ void MemoryGovernor::review() {
   // and closing others would not release them any sooner.
   held_ += std::min(shared, sessions_.shared_bodies().used());
   for (const auto& [session, bytes] : idle) sessions_.set_idle(*session, bytes);
+  std::uint64_t excess_sessions = 0;
   if (const auto measured = std::exchange(measured_, std::nullopt)) {
     other_bytes_ = left_after(*measured, held_);
     budget_ = std::clamp(left_after(shares_.process_bytes(), other_bytes_),
                          shares_.min_session_bytes(), shares_.max_session_bytes());
-    if (other_bytes_ > shares_.lightweight_shedding_bytes()) shed_lightweight();
+    excess_sessions = count_excess_sessions();
   }
-  // A window cannot be taken back when a disk fills up, and the input that waits behind it takes
-  // up to twice as much memory again. So keep it small for every publisher that could be blocked.
-  const std::uint64_t blocked_share =
-      std::min(budget_ / 8, left_after(budget_ / 4, limit_blocked(blocked))) / (may_block + 1);
-  if (held_ > budget_) shed(held_ - budget_);
-  // Windows close well before sessions are shed, and leave a share for the next publisher.
-  const std::uint64_t share = left_after(budget_ - budget_ / 4, held_) / (publishers.size() + 1);
+  enforce_limits(excess_sessions, has_blocked);
+  send_windows(publishers);
+  delivery_memory_.set_budget(budget_);
+  upload_memory_.update(budget_, held_, draining);
+  for (const SessionId id : upload_memory_.waiting_sessions()) {
+    if (const Session* const session = sessions_.find(id))
+      session->ledger()->report_throttle(v1::THROTTLE_ROUTER_MEMORY, time_.now);
+  }
+}
+
+// ---- slowing down
+
+void MemoryGovernor::send_windows(const std::vector<Session*>& publishers) {
+  struct Blocked {
+    std::uint64_t sessions = 0;
+    std::uint64_t bytes = 0;
+  };
+  Blocked all_blocked;
+  std::map<std::string_view, Blocked> blocked_by_vhost;
+  std::uint64_t may_block = 0;                   // but are not blocked
+  std::vector<BulkWindow::Publisher> published;  // parallel to `publishers`
+  for (Session* const session : publishers) {
+    PublishLedger& ledger = *session->ledger();
+    ledger.report_throttle(ledger.current_limit(), time_.now);
+    published.push_back({std::exchange(ledger.recent_bytes, 0), ledger.bulk_at});
+    if (!ledger.is_blocked(time_.now)) {
+      may_block += ledger.may_block ? 1 : 0;
+      continue;
+    }
+    for (Blocked* const sum : {&all_blocked, &blocked_by_vhost[session->identity().vhost]}) {
+      ++sum->sessions;
+      sum->bytes += session->ended() ? 0 : own_bytes_of(*session);
+    }
+  }
   bulk_window_.update(published, publishes_.take_feedback(), time_.now);
   if (bulk_window_.has_light_publisher()) publishes_.announce_light_publisher();
+
   for (std::size_t i = 0; i < publishers.size(); ++i) {
     PublishLedger& ledger = *publishers[i]->ledger();
     ledger.bulk_at = published[i].bulk_at;
-    send_window(*publishers[i], ledger.may_block ? std::min(share, blocked_share) : share,
-                bulk_window_.of(published[i].bytes));
+    // The blocked publishers of another virtual host do not count for one that is not blocked.
+    const Blocked blocked = ledger.is_blocked(time_.now) || blocked_by_vhost.empty()
+                                ? all_blocked
+                                : blocked_by_vhost[publishers[i]->identity().vhost];
+    const std::uint64_t rivals = publishers.size() - all_blocked.sessions + blocked.sessions;
+    // Windows close well before sessions are, and leave a share for the next publisher.
+    std::uint64_t share = left_after(budget_ - budget_ / 4, held_) / (rivals + 1);
+    // A window cannot be taken back when a disk fills up, and the input that waits behind it takes
+    // up to twice as much memory again. So keep it small for every publisher that could be blocked.
+    if (ledger.may_block) {
+      const std::uint64_t room = std::min(budget_ / 8, left_after(budget_ / 4, blocked.bytes));
+      share = std::min(share, room / (may_block + blocked.sessions + 1));
+    }
+    send_window(*publishers[i], share, bulk_window_.of(published[i].bytes));
   }
 }
 
-std::uint64_t MemoryGovernor::own_bytes_of(const Session& session) const {
-  return session.ledger()->held_bytes() + deliveries_.held_bytes(session) +
-         session.output().unsent_bytes();
+// ---- closing
+
+std::uint64_t MemoryGovernor::count_excess_sessions() const {
+  if (other_bytes_ <= shares_.lightweight_shedding_bytes()) return 0;
+  const SessionTable::Count count = sessions_.count();
+  const std::uint64_t guaranteed = left_after(shares_.sessions(), count.regular);
+  return std::min(left_after(count.all - count.regular, guaranteed),
+                  (other_bytes_ - shares_.lightweight_admission_bytes()) / kBusySessionBytes);
 }
 
-void MemoryGovernor::shed(std::uint64_t excess) {
-  std::vector<std::pair<std::uint64_t, Session*>> holders;
+void MemoryGovernor::enforce_limits(std::uint64_t excess_sessions, bool has_blocked) {
+  bool checks_readers = false;
+  std::set<SessionId> stalled_uploads;
+  if (time_.now >= next_stall_check_) {
+    next_stall_check_ = time_.now + std::chrono::seconds(1);
+    checks_readers = delivery_memory_.has_waiters();
+    stalled_uploads = upload_memory_.stalled_sessions();
+    std::erase_if(readers_, [this](const auto& reader) {
+      return time_.now > reader.second.checked_at + kMaxCheckInterval;
+    });
+  }
+  const bool is_short = held_ > budget_ || excess_sessions > 0;
+  if (!is_short && !has_blocked && !checks_readers && stalled_uploads.empty()) return;
+
+  std::vector<SessionLoad> loads;
   sessions_.for_each([&](Session& session) {
     if (!session.open() || session.ended()) return;
-    const std::uint64_t bytes = own_bytes_of(session) + session.shared_bytes();
-    if (bytes > 0) holders.emplace_back(bytes, &session);
+    // Leave out the idle majority, unless any session may have to go.
+    if (!is_short && !checks_readers && !stalled_uploads.contains(session.id()) &&
+        !session.ledger()->is_blocked(time_.now))
+      return;
+    SessionLoad& load = loads.emplace_back(load_of(session));
+    load.has_stalled_upload = stalled_uploads.contains(session.id());
+    const auto position = checks_readers ? session.output().read_position() : std::nullopt;
+    load.awaited_bytes = position ? awaited_bytes_of(session) : 0;
+    load.has_stopped_reading = load.awaited_bytes > 0 && has_stopped_reading(session, *position);
   });
-  // Among sessions whose sizes are within about 3 %, close the newest. Clients that reconnect then
-  // cannot displace the transfers that are about to finish.
-  const auto rank = [](const auto& holder) {
-    const std::uint64_t step = std::max<std::uint64_t>(1, std::bit_floor(holder.first) / 32);
-    return std::pair(holder.first - holder.first % step, holder.second->id());
-  };
-  std::sort(holders.begin(), holders.end(),
-            [&](const auto& a, const auto& b) { return rank(a) > rank(b); });
-  for (const auto& [bytes, session] : holders) {
-    close(*session, bytes,
-          fmt::format("the router is short of memory and this session holds the most ({} bytes); "
-                      "keep fewer messages in flight or raise the router's memory_limit",
-                      bytes));
-    if (bytes >= excess) return;
-    excess -= bytes;
-  }
+  const OverloadLimits limits{.now = time_.now,
+                              .block_timeout = block_timeout_,
+                              .blocked_sessions = std::min(max_sessions_, shares_.sessions()) / 2,
+                              .blocked_bytes = budget_ / 2,
+                              .excess_sessions = excess_sessions,
+                              .excess_bytes = left_after(held_, budget_)};
+  for (const Closure& closure : choose_sessions_to_close(loads, limits)) carry_out(closure);
 }
 
-std::uint64_t MemoryGovernor::limit_blocked(std::vector<Session*> blocked) {
-  std::ranges::sort(blocked, {}, [](const Session* session) {
-    return std::pair(session->ledger()->blocked_since(), session->id());
-  });
-  std::uint64_t room = std::min(max_sessions_, shares_.sessions()) / 2;
-  std::uint64_t total = 0;
-  for (Session* const session : blocked) {
-    const std::uint64_t bytes = own_bytes_of(*session);
-    if (room > 0 && total + bytes <= budget_ / 2) {
-      --room;
-      total += bytes;
-      continue;
-    }
-    close(*session, bytes,
-          "too many publishers are waiting for space at this router; free some space, or use "
-          "publisher confirms");
-    held_ -= bytes;
-  }
-  return total;
+SessionLoad MemoryGovernor::load_of(Session& session) const {
+  SessionLoad load{
+      .id = session.id(),
+      .vhost = session.identity().vhost,
+      .own_bytes = own_bytes_of(session),
+      .shared_bytes = session.shared_bytes(),
+      .is_lightweight = session.dialect().lightweight && !session.identity().management,
+      .blockage = session.blockage()};
+  if (session.ledger()->is_blocked(time_.now))
+    load.blocked_since = session.ledger()->blocked_since();
+  return load;
 }
 
-void MemoryGovernor::shed_lightweight() {
-  constexpr std::uint64_t kBusySessionBytes = 32 << 10;  // about that of a busy session with TLS
-  std::vector<Session*> newest;
-  sessions_.for_each([&](Session& session) {
-    if (session.dialect().lightweight && session.open() && !session.ended() &&
-        !session.identity().management)
-      newest.push_back(&session);
-  });
-  std::ranges::sort(newest, std::greater(), &Session::id);
-  const std::uint64_t guaranteed = left_after(shares_.sessions(), sessions_.count().regular);
-  newest.resize(
-      std::min(left_after(newest.size(), guaranteed),
-               (other_bytes_ - shares_.lightweight_admission_bytes()) / kBusySessionBytes));
-  for (Session* const session : newest) {
-    close(*session, kBusySessionBytes,
-          "the router is short of memory for its sessions; use another, or raise its memory_limit");
-  }
+bool MemoryGovernor::has_stopped_reading(const Session& session, std::uint64_t position) {
+  const Reader current{position, time_.now, time_.now};
+  Reader& reader = readers_.try_emplace(session.id(), current).first->second;
+  if (position >= reader.position + kMinProgressBytes) reader = current;
+  reader.checked_at = time_.now;
+  const TimePoint since = std::max(reader.since, session.consumed_at());
+  return time_.now - time_.recent_pause >= since + kMaxStall;
 }
 
-void MemoryGovernor::close(Session& session, std::uint64_t bytes, std::string reason) {
+void MemoryGovernor::carry_out(const Closure& closure) {
+  Session& session = *sessions_.find(closure.session->id);
+  const std::uint64_t bytes = closure.session->own_bytes + closure.session->shared_bytes;
+  std::string text = text_of(closure.reason, bytes);
+  if (closure.reason == Closure::Reason::kCannotSettle) {
+    // The session gets the same time again to give up its deliveries.
+    session.blockage() = {.stuck_since = time_.now, .has_failed = true};
+    return session.output().end_connection({Code::kResourceError, std::move(text)});
+  }
+  if (closure.reason == Closure::Reason::kAbandoned)
+    return session.close(Code::kConnectionForced, std::move(text));
   log_.warn("session_shed", {{"client", session.identity().client_name},
                              {"user", session.user()},
                              {"bytes", bytes},
                              {"memory_limit", shares_.limit},
-                             {"reason", reason}});
+                             {"reason", text}});
   ++shed_sessions_;
   session.set_interrupted();
-  session.close(Code::kResourceError, std::move(reason));
+  session.close(Code::kResourceError, std::move(text));
 }
 
 }  // namespace segue::router

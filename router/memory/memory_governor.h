@@ -9,6 +9,8 @@
 #include "common/process/logging.h"
 #include "router/base/memory_shares.h"
 #include "router/delivery/delivery_path.h"
+#include "router/flow/overload_policy.h"
+#include "router/flow/upload_memory.h"
 #include "router/publish/bulk_window.h"
 #include "router/publish/inflight_publishes.h"
 #include "router/session/session_table.h"
@@ -17,17 +19,22 @@ namespace segue::router {
 
 /// Keeps the memory that sessions hold within what the rest of the process leaves free.
 ///
-/// Publishers are slowed down first, by shrinking their windows. If the budget is exceeded anyway,
-/// the sessions that hold the most are closed. The windows also follow BulkWindow. Not thread-safe.
+/// It sizes the pools for deliveries and uploads, and the windows of the publishers, which also
+/// follow BulkWindow. It closes the sessions that choose_sessions_to_close() names. Not
+/// thread-safe.
 class MemoryGovernor {
  public:
-  MemoryGovernor(MemoryShares shares, SessionTable& sessions, const DeliveryPath& deliveries,
-                 const DeliveryMemory& delivery_memory, InflightPublishes& publishes,
-                 const LoopTime& time, Logger& log)
+  /// See OverloadLimits for `block_timeout`. The references must outlive this object.
+  MemoryGovernor(MemoryShares shares, Duration block_timeout, SessionTable& sessions,
+                 const DeliveryPath& deliveries, DeliveryMemory& delivery_memory,
+                 UploadMemory& upload_memory, InflightPublishes& publishes, const LoopTime& time,
+                 Logger& log)
       : shares_(shares),
+        block_timeout_(block_timeout),
         sessions_(sessions),
         deliveries_(deliveries),
         delivery_memory_(delivery_memory),
+        upload_memory_(upload_memory),
         publishes_(publishes),
         time_(time),
         log_(log) {}
@@ -43,8 +50,6 @@ class MemoryGovernor {
   }
   /// Calls review(). With many active sessions and little input, does so only on some ticks.
   void on_tick();
-  /// Returns the memory that all sessions together may hold.
-  std::uint64_t budget() const { return budget_; }
   /// Returns about how much the session holds of the memory for which deliveries wait.
   std::uint64_t awaited_bytes_of(const Session& session) const;
   /// Returns true if so little is left for sessions that the catalog must not grow.
@@ -67,32 +72,29 @@ class MemoryGovernor {
     TimePoint checked_at;
   };
 
-  /// Closes the sessions that hold much of the memory for which deliveries wait, and have read
-  /// nothing for 30 s of that wait.
-  void close_stalled_readers();
-  /// Records the session's SessionOutput::read_position(). Returns true if the client has neither
-  /// read nor consumed anything for too long.
-  bool has_stalled(const Session& session, std::uint64_t position);
-  /// Adjusts the publish windows, notes which are full, and enforces the budget. Visits the
-  /// sessions that are not idle.
+  /// Measures the sessions that are not idle, and acts on the result.
   void review();
   /// Returns the memory that the session holds, except for Session::shared_bytes().
   std::uint64_t own_bytes_of(const Session& session) const;
-  /// Closes the largest sessions until they have released `excess` bytes. If other sessions share
-  /// their bodies, the next review finds the excess again.
-  void shed(std::uint64_t excess);
-  /// Closes the newest of the publishers that wait for space, until the others have at most half of
-  /// the router's sessions and of their memory. Returns the memory of those that are left.
-  std::uint64_t limit_blocked(std::vector<Session*> blocked);
-  /// Closes the newest of the lightweight sessions beyond MemoryShares::sessions(), to free the
-  /// memory that no session reports, such as the buffers of TLS.
-  void shed_lightweight();
-  void close(Session& session, std::uint64_t bytes, std::string reason);
+  /// Adjusts the windows of the sessions that publish, and notes which are full.
+  void send_windows(const std::vector<Session*>& publishers);
+  /// Closes sessions, if necessary. `has_blocked` is true if any publisher waits for space.
+  void enforce_limits(std::uint64_t excess_sessions, bool has_blocked);
+  /// Returns how many lightweight sessions must go to free the memory that no session reports, such
+  /// as the buffers of TLS.
+  std::uint64_t count_excess_sessions() const;
+  SessionLoad load_of(Session& session) const;
+  /// Records the session's SessionOutput::read_position(). Returns true if the client has neither
+  /// read nor consumed anything for too long, while deliveries have waited for its memory.
+  bool has_stopped_reading(const Session& session, std::uint64_t position);
+  void carry_out(const Closure& closure);
 
   const MemoryShares shares_;
+  const Duration block_timeout_;
   SessionTable& sessions_;
   const DeliveryPath& deliveries_;
-  const DeliveryMemory& delivery_memory_;
+  DeliveryMemory& delivery_memory_;
+  UploadMemory& upload_memory_;
   InflightPublishes& publishes_;
   const LoopTime& time_;
   Logger& log_;
@@ -106,7 +108,7 @@ class MemoryGovernor {
   std::uint64_t ticks_ = 0;        // since the last review
   std::uint64_t shed_sessions_ = 0;
   std::unordered_map<SessionId, Reader> readers_;
-  TimePoint next_reader_check_{};
+  TimePoint next_stall_check_{};
 };
 
 }  // namespace segue::router

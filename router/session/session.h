@@ -16,6 +16,7 @@
 #include "common/base/status.h"
 #include "common/sockets/borrowed_socket.h"
 #include "router/base/ids.h"
+#include "router/flow/overload_policy.h"
 #include "router/session/principal.h"
 #include "router/session/publish_ledger.h"
 #include "router/session/session_output.h"
@@ -154,6 +155,9 @@ class Session {
   TimePoint consumed_at() const { return consumed_at_; }
   void note_consumed() { consumed_at_ = time_.now; }
 
+  /// Valid while PublishLedger::is_blocked(). The connection keeps it up to date.
+  Blockage& blockage() { return blockage_; }
+
   /// Marks the session as ended. The client will receive a Close frame.
   void close(Status reason) { end(std::move(reason), true); }
   void close(Code code, std::string text) { close(Status(code, std::move(text))); }
@@ -203,6 +207,7 @@ class Session {
   std::int64_t opened_ms_ = 0;
   std::uint64_t delivered_ = 0;
   TimePoint consumed_at_{};
+  Blockage blockage_;
   bool logged_ = false;
   bool ended_ = false;
   bool interrupted_ = false;

@@ -33,6 +33,9 @@ class SessionOutput {
 
   /// Reports that the login waits for the catalog, for at most `limit`.
   virtual void on_login_delayed(Duration /*limit*/) {}
+  /// Closes the client's connection, but keeps the session until its publishes are stored. Needed
+  /// only by a protocol that sets Session::blockage().
+  virtual void end_connection(const Status& /*reason*/) {}
   /// Returns the memory used by output that the client has not read yet, and by any other buffers
   /// of the protocol. Leaves out Session::shared_bytes().
   virtual std::uint64_t unsent_bytes() const { return 0; }

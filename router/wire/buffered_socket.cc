@@ -4,13 +4,6 @@
 
 namespace segue::router {
 
-namespace {
-
-// How far the socket is read ahead of the input that has been consumed.
-constexpr std::uint64_t kMaxReadAhead = 512 << 10;
-
-}  // namespace
-
 void InputBuffer::add(std::string_view bytes) {
   if (!shared_.empty()) copy_unread();
   received_ += bytes.size();
@@ -32,6 +25,7 @@ BufferedSocket::BufferedSocket(const tcp::SocketEvent& opened, const WireService
       output_(output),
       link_(link),
       min_read_ahead_(min_read_ahead),
+      uploads_(services.uploads, link),
       address_(opened.text) {
   allow_input(nullptr);
 }
@@ -77,13 +71,22 @@ std::vector<tcp::SocketEvent> BufferedSocket::replay(std::uint64_t id) const {
 void BufferedSocket::allow_input(const Session* session) {
   input_.compact();
   link_.on_memory_changed();
+  std::uint64_t room = UINT64_MAX;
+  if (!uploads_.is_idle(input_.awaited_bytes())) {
+    const bool is_held =
+        !input_.unread().empty() && input_.awaited_bytes() <= input_.unread().size();
+    room = uploads_.room(input_, closed_ ? nullptr : session, is_held);
+  }
   if (closed_) return;
   const std::uint64_t window =
       std::clamp<std::uint64_t>(session == nullptr ? 0 : session->ledger()->options().window_bytes,
                                 min_read_ahead_, kMaxReadAhead);
   const std::uint64_t needed = std::max<std::uint64_t>(window / 2, input_.awaited_bytes());
   if (allowed_ >= input_.consumed() + needed) return;
-  allowed_ = input_.consumed() + std::max(window, needed);
+  std::uint64_t end = input_.consumed() + std::max(window, needed);
+  if (room != UINT64_MAX) end = std::min(end, input_.received() + room);
+  if (end <= allowed_) return;
+  allowed_ = end;
   socket_->read_until(allowed_);
 }
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "router/wire/session_link.h"
+#include "router/wire/upload_gate.h"
 #include "router/wire/wire_protocol.h"
 
 namespace segue::router {
@@ -114,7 +115,9 @@ class OutputBuffer {
 /// PROXY header and the TLS handshake have revealed about the client. Not thread-safe.
 class BufferedSocket {
  public:
+  /// How far the socket is read ahead of the input that has been consumed.
   static constexpr std::uint32_t kMinReadAhead = 16 << 10;
+  static constexpr std::uint32_t kMaxReadAhead = 512 << 10;
 
   /// `opened` is the socket's first event. The other references must outlive this object. The
   /// socket is read `min_read_ahead` bytes ahead even if the publish window is smaller.
@@ -128,10 +131,12 @@ class BufferedSocket {
 
   InputBuffer& input() { return input_; }
   const InputBuffer& input() const { return input_; }
+  UploadGate& uploads() { return uploads_; }
   /// Frees the consumed input, and lets the socket be read further ahead: as far as the publish
-  /// window of `session`, which is null before the login has ended. Call at the end of each poll().
+  /// window of `session` and uploads() allow. `session` is null before the login has ended. Call at
+  /// the end of each poll().
   void allow_input(const Session* session);
-  /// Returns true if the socket is not read, because too much input is unconsumed.
+  /// Returns true if the socket is not read, because too much input is unconsumed or unfinished.
   bool input_paused() const { return input_.received() >= allowed_; }
   /// Returns the memory of the input and the output, except for Session::shared_bytes().
   std::uint64_t memory_bytes() const {
@@ -189,6 +194,7 @@ class BufferedSocket {
   SessionLink& link_;
   const std::uint32_t min_read_ahead_;
   InputBuffer input_;
+  UploadGate uploads_;
   std::uint64_t allowed_ = 0;  // the socket may read this many bytes in total
   bool closed_ = false;
   bool disconnected_ = false;

@@ -225,37 +225,33 @@ void SessionConnection::watch_block() {
   const TimePoint now = router_.time.now;
   watch_block_at_ = now + kBlockCheckInterval;
   Session* const session = shared_.link.session();
-  if (session == nullptr || !session->ledger()->is_blocked(now)) {
-    stuck_since_ = TimePoint::max();
-    return;
-  }
-  const Duration timeout = router_.config.timeouts.shard_unavailable_timeout;
+  if (session == nullptr || !session->ledger()->is_blocked(now)) return;
   const TimePoint blocked_since = session->ledger()->blocked_since();
-  const bool holds_deliveries = router_.core.has_unsettled(*session);
-  const bool cannot_settle = has_full_window() || is_closing() || may_hold_settlements();
-  stuck_since_ = holds_deliveries && cannot_settle ? std::min(stuck_since_, now) : TimePoint::max();
-  const bool is_stuck = now - timeout >= stuck_since_;
-  if (is_stuck && !shared_.failure) {
-    stuck_since_ = now;
-    keeps_publishes_ = true;
-    return shared_.fail({Code::kResourceError,
-                         "the connection's publishes wait for space, so it cannot acknowledge its "
-                         "deliveries; publish and consume on separate connections"});
-  }
   // A worker acknowledges a job after it has published the result, which then has no other copy.
   keeps_publishes_ |= session->consumed_at() >= blocked_since;
+  const bool cannot_settle = has_full_window() || is_closing() || may_hold_settlements();
+  const bool is_stuck = cannot_settle && router_.core.has_unsettled(*session);
   // The socket may not be read, so no event reports its end.
   const bool has_ended =
       shared_.failure || shared_.socket.disconnected() || shared_.socket.peer_has_closed();
-  const bool may_drop = !keeps_publishes_ && now >= blocked_since + timeout;
-  if (is_stuck || (has_ended && may_drop)) {
-    shared_.fail({Code::kConnectionForced, "the connection ended while it waited for space"});
-    session->close(*shared_.failure);
-  } else if (may_drop && shared_.socket.input_paused() && buffer_.unwritten_bytes() == 0 &&
-             now >= shared_.socket.last_output_at() + kPeerCheckInterval) {
+  Blockage& blockage = session->blockage();
+  if (blockage.stuck_since < blocked_since) blockage = {};  // it is from an earlier wait
+  blockage = {.stuck_since = is_stuck ? std::min(blockage.stuck_since, now) : TimePoint::max(),
+              .has_failed = shared_.failure.has_value(),
+              .is_abandoned = has_ended && !keeps_publishes_};
+  const bool may_drop =
+      !keeps_publishes_ && now >= blocked_since + router_.config.timeouts.shard_unavailable_timeout;
+  if (may_drop && !has_ended && shared_.socket.input_paused() && buffer_.unwritten_bytes() == 0 &&
+      now >= shared_.socket.last_output_at() + kPeerCheckInterval) {
     // The end of the input may wait behind unread data. A closed socket answers this with a reset.
     write_heartbeat();
   }
+}
+
+void SessionConnection::end_connection(const Status& reason) {
+  keeps_publishes_ = true;
+  shared_.fail(reason);
+  wake();
 }
 
 // ---- timers

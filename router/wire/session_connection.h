@@ -31,7 +31,7 @@ struct ProtocolProfile {
 /// heartbeats, and the steps of closing. A subclass supplies the frames. Not thread-safe.
 ///
 /// However a connection ends, the publishes that it has read are carried out first. Only a
-/// publisher that is blocked for lack of space can lose some. See watch_block().
+/// publisher that is blocked for lack of space can lose some. See Blockage.
 class SessionConnection : public WireConnection, protected SessionLink::Owner {
  public:
   const BufferedSocket& socket() const final { return shared_.socket; }
@@ -58,6 +58,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   /// An override adds the protocol's own memory.
   std::uint64_t memory_bytes() const override;
   std::optional<std::uint64_t> read_position() const final;
+  void end_connection(const Status& reason) final;
 
   // ---- logging in
 
@@ -166,9 +167,8 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
 
   /// Returns true if earlier publishes leave no room for another one.
   bool has_full_window() const;
-  /// Closes a connection that is blocked for lack of space, if it keeps messages from other
-  /// consumers, which could free that space. Its session then goes on until the publishes are
-  /// stored. Drops the publishes of a client that has gone and has only published.
+  /// Updates Session::blockage(), and finds out whether the client of a blocked connection has
+  /// gone.
   void watch_block();
 
   TimePoint heartbeat_due_at() const;
@@ -198,8 +198,6 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   TimePoint entered_at_;
   TimePoint last_input_at_;
   TimePoint watch_block_at_;
-  /// Since when a blocked client could not settle the deliveries that it holds.
-  TimePoint stuck_since_ = TimePoint::max();
   Duration heartbeat_interval_{};
   Duration input_timeout_{};
   bool keeps_publishes_ = false;  // even if the client goes while they wait for space

@@ -37,6 +37,9 @@ class SessionLink::Output final : public SessionOutput {
   }
   void on_closed(const Session&, bool) override { detach(); }
 
+  void end_connection(const Status& reason) override {
+    if (link_ != nullptr) link_->owner_.end_connection(reason);
+  }
   std::uint64_t unsent_bytes() const override {
     if (link_ == nullptr) return 0;
     if (!memory_bytes) memory_bytes = link_->owner_.memory_bytes();

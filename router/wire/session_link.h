@@ -25,6 +25,8 @@ class SessionLink {
     /// Reports that take_events() has something to return. Must not call the session core.
     virtual void wake() = 0;
     virtual std::uint64_t memory_bytes() const = 0;
+    /// See SessionOutput::end_connection().
+    virtual void end_connection(const Status& /*reason*/) {}
     /// See SessionOutput. The defaults suit a protocol without channels.
     virtual std::optional<std::uint64_t> read_position() const { return std::nullopt; }
     virtual std::size_t channel_count() const { return 1; }
@@ -66,6 +68,9 @@ class SessionLink {
     on_memory_changed();
     owner_.wake();
   }
+
+  /// Gives the owner a turn.
+  void wake() { owner_.wake(); }
 
   bool has_events() const { return !events_.empty(); }
   std::vector<Event> take_events() { return std::exchange(events_, {}); }

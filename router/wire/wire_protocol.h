@@ -23,6 +23,7 @@ class CatalogView;
 class ConnectionFences;
 class RouterPeers;
 class SessionCore;
+class UploadMemory;
 
 /// The parts of the router that a wire protocol uses. They outlive the protocol.
 struct WireServices {
@@ -35,6 +36,7 @@ struct WireServices {
   const CatalogView& catalog;
   RouterPeers& peers;
   ConnectionFences& fences;
+  UploadMemory& uploads;
   const LoopTime& time;
   Logger& log;
 };

@@ -142,6 +142,7 @@ bool FlowRun::is_memory_returned() {
   constexpr std::uint64_t kNativeSessionBytes = 16 << 10;
   return std::ranges::all_of(cluster().routers(), [](SimulatedRouter& one) {
     return one.process().socket_count() == 0 && one.process().delivery_bytes() == 0 &&
+           one.process().upload_bytes() == 0 &&
            one.process().session_bytes() <= kNativeSessionBytes;
   });
 }

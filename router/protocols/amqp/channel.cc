@@ -73,9 +73,9 @@ void Channel::on_body(std::string_view payload) {
   if (!keeps_body_) return;
   if (payload.size() == incoming_.body_size)
     return submit(incoming_.method, {incoming_.properties, payload, incoming_.body_size});
-  append_towards(incoming_body_, payload, incoming_.body_size);
+  incoming_body_.append(payload, incoming_.body_size);
   if (missing_bytes_ > 0) return;
-  const SharedBytes body = SharedBytes::from(std::exchange(incoming_body_, {}));
+  const SharedBytes body = SharedBytes::from(incoming_body_.take());
   submit(incoming_.method, {incoming_.properties, body, incoming_.body_size});
 }
 
@@ -213,7 +213,7 @@ Step Channel::continue_closing() {
 }
 
 std::uint64_t Channel::memory_bytes() const {
-  return sizeof *this + incoming_.memory_bytes() + incoming_body_.capacity() +
+  return sizeof *this + incoming_.memory_bytes() + incoming_body_.memory_bytes() +
          (open_ ? open_->memory_bytes() : 0);
 }
 

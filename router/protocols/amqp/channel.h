@@ -83,9 +83,9 @@ class Channel {
   std::unique_ptr<OpenChannel> open_;
   std::optional<Failure> failure_;  // not reported yet
   Frame::Type expects_ = Frame::Type::kMethod;
-  Command incoming_;                 // without its body
-  std::string incoming_body_;        // empty if the body has only one frame
-  std::uint64_t missing_bytes_ = 0;  // of the incoming body
+  Command incoming_;                                         // without its body
+  PartialMessage incoming_body_{context_.socket.uploads()};  // empty if the body has only one frame
+  std::uint64_t missing_bytes_ = 0;                          // of the incoming body
   bool keeps_body_ = false;
   std::list<Command> commands_;
 };

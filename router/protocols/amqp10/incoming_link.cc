@@ -53,10 +53,10 @@ Status IncomingLink::on_transfer(Composite& fields, std::string_view payload) {
   }
   if (++frames_ > kSpareFrames + partial_.size() / kMinMeanFrameBytes)
     return Status(Code::kResourceError, "the message has too many frames; send larger ones");
-  if (has_more || !partial_.empty()) append_towards(partial_, payload, expected_bytes_);
+  if (has_more || !partial_.empty()) partial_.append(payload, expected_bytes_);
   if (has_more && !is_aborted) return {};
   const Delivery delivery = *std::exchange(current_, std::nullopt);
-  std::string assembled = std::exchange(partial_, {});
+  std::string assembled = partial_.take();
   if (is_aborted) return {};
   if (assembled.empty()) return on_message(delivery, payload);
   // No frame announces the size. Leave a little room, because the next message may be larger.

@@ -18,11 +18,15 @@ class IncomingLink : public Link {
   };
 
   IncomingLink(Context& context, Channel& channel, const Attach& attach)
-      : Link(context, channel, attach), delivery_count_(attach.delivery_count) {}
+      : Link(context, channel, attach),
+        delivery_count_(attach.delivery_count),
+        partial_(context.socket.uploads()) {}
 
   void on_flow(const LinkFlow& flow) final;
   Status on_transfer(Composite& fields, std::string_view payload) final;
-  std::uint64_t memory_bytes() const override { return Link::memory_bytes() + partial_.capacity(); }
+  std::uint64_t memory_bytes() const override {
+    return Link::memory_bytes() + partial_.memory_bytes();
+  }
 
  protected:
   /// Tops up the credit to `limit` minus the `unfinished` deliveries, once half of it is free.
@@ -37,7 +41,7 @@ class IncomingLink : public Link {
   std::uint32_t credit_ = 0;
   /// The delivery whose last frame has not arrived, with its earlier frames.
   std::optional<Delivery> current_;
-  std::string partial_;
+  PartialMessage partial_;
   std::size_t expected_bytes_ = 0;  // a guess from the previous message with several frames
   std::uint64_t frames_ = 0;
 };

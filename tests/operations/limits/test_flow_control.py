@@ -4,13 +4,19 @@ import contextlib
 import random
 import re
 import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from pika import spec
 
+import amqp10_client
+import mqtt_client
+import stomp_client
 from amqp_client import Connection
-from cluster import eventually
+from cluster import SingleProcess, eventually, running_cluster
 from monitoring import Scrape
+from tenant_checks import memory_mib
 
 pytestmark = pytest.mark.slow
 
@@ -101,3 +107,74 @@ def test_a_wait_for_memory_is_reported_and_ends_with_its_message(make_cluster, c
     store(publisher, "reports", [b"after the purge"])
     assert reader.receive().body == b"after the purge"
     assert "session_shed" not in cluster.log("r1")
+
+
+class SlowSocket:
+    """Sends at most 16 MiB/s, so that the uploads of many clients overlap."""
+
+    def __init__(self, connection):
+        self.connection = connection
+
+    def __getattr__(self, name):
+        return getattr(self.connection, name)
+
+    def sendall(self, data):
+        for at in range(0, len(data), 256 * KIB):
+            self.connection.sendall(part := data[at:at + 256 * KIB])
+            time.sleep(len(part) / (16 * MIB))
+
+
+def amqp_uploader(server, stack):
+    connection = Connection(server.address(listener="amqp"))
+    stack.callback(connection.disconnect)
+    channel, connection.socket = connection.channel(), SlowSocket(connection.socket)
+    return lambda body: (channel.publish("photos", body, "amq.topic"), channel.close())
+
+
+def amqp10_uploader(server, stack):
+    connection = amqp10_client.Connection(server.address(listener="amqp"))
+    stack.callback(connection.disconnect)
+    sender, connection.socket = connection.session().sender("/queues/photos"), SlowSocket(connection.socket)
+    return lambda body: sender.send(amqp10_client.message(body))
+
+
+def mqtt_uploader(server, stack):
+    client = stack.enter_context(mqtt_client.Client(server.mqtt_address()))
+    client.socket = SlowSocket(client.socket)
+    return lambda body: client.publish("photos", body, qos=1)
+
+
+def stomp_uploader(server, stack):
+    client = stack.enter_context(stomp_client.open_client(server))
+    client.socket = SlowSocket(client.socket)
+    return lambda body: client.publish("/topic/photos", body, content_length=len(body))
+
+
+@pytest.fixture
+def photo_server():
+    with running_cluster(kind=SingleProcess, production_defaults=True, mqtt=True, stomp=True) as server:
+        server.api("PUT", "queues/%2F/photos", {"durable": True})
+        server.api("POST", "bindings/%2F/e/amq.topic/q/photos", {"routing_key": "photos"})
+        yield server
+        assert "session_shed" not in server.log("r1")
+        assert memory_mib(server.processes["r1"], "VmHWM") < 1024
+
+
+@pytest.mark.parametrize("uploader, count, size_mib", [(amqp_uploader, 60, 5), (amqp_uploader, 20, 15),
+                                                       (amqp10_uploader, 20, 15), (mqtt_uploader, 20, 15),
+                                                       (stomp_uploader, 20, 15)])
+def test_simultaneous_uploads_are_slowed_down_and_all_stored(photo_server, connect, uploader, count, size_mib):
+    body = random.randbytes(size_mib * MIB)
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(count) as pool:
+        uploads = [uploader(photo_server, stack) for _ in range(count)]
+        list(pool.map(lambda upload: upload(body), uploads))
+    assert connect(photo_server).ready("photos") == count
+
+
+def test_clients_that_announce_large_messages_and_trickle_stop_nobody(photo_server, connect):
+    body = random.randbytes(15 * MIB)
+    for channel in [connect(photo_server) for _ in range(50)]:
+        channel.connection.write(channel.publish_frames("photos", body)[:300 * KIB])
+    publisher = connect(photo_server)
+    store(publisher, "photos", [body, b"small"])
+    assert publisher.ready("photos") == 2

@@ -1,0 +1,171 @@
+#include "router/flow/upload_memory.h"
+
+#include <algorithm>
+
+namespace segue::router {
+
+namespace {
+
+/// An upload has stalled if less than a tenth of it arrives in this time.
+constexpr Duration kMaxUploadStall = std::chrono::seconds(30);
+
+}  // namespace
+
+void UploadMemory::update(std::uint64_t budget, std::uint64_t held_bytes,
+                          std::uint64_t draining_bytes) {
+  const std::uint64_t eighth = budget / 8;
+  const std::uint64_t other_bytes = held_bytes - std::min(held_bytes, used_bytes());
+  const auto left_of = [&](std::uint64_t bytes) { return bytes - std::min(bytes, other_bytes); };
+  large_pool_.set_capacity(left_of(6 * eighth));
+  medium_pool_.set_capacity(std::min(eighth, left_of(7 * eighth)));
+  // A slow disk must slow the uploads down. Memory that does not drain must not stop them for good.
+  allows_excess_ = held_bytes < 6 * eighth || draining_bytes < eighth;
+  has_changed_ = true;
+  medium_pool_.prune();
+  large_pool_.prune();
+}
+
+bool UploadMemory::has_waiters(const std::string& vhost, SizeClass size_class) const {
+  const auto line = lines_.find({vhost, size_class});
+  return line != lines_.end() && line->second.has_waiters();
+}
+
+MemoryPool* UploadMemory::find_room(const Upload& upload) {
+  const auto fits = [&](const MemoryPool& pool) {
+    const Reservation& present = upload.reservation_;
+    const std::uint64_t kept = present.pool() == &pool ? present.bytes() : 0;
+    return pool.fits(upload.vhost(), upload.wanted_bytes_ - std::min(upload.wanted_bytes_, kept));
+  };
+  if (MemoryPool& own = own_pool(upload.size_class()); fits(own)) return &own;
+  // Smaller messages may use what large ones leave, but must not keep one waiting.
+  const bool may_borrow = upload.size_class() != kLargeMessage && fits(large_pool_) &&
+                          !has_waiters(upload.vhost(), kLargeMessage);
+  return may_borrow ? &large_pool_ : nullptr;
+}
+
+void UploadMemory::end_iteration() {
+  if (waiter_count_ == 0 || !std::exchange(has_changed_, false)) return;
+  for (auto& [key, line] : lines_) serve(line);
+}
+
+void UploadMemory::serve(Line& line) {
+  const auto resume = [](Upload& upload, MemoryPool& pool) {
+    upload.take_from(pool);
+    upload.wake_();
+  };
+  while (line.has_waiters()) {
+    const auto& first =
+        line.before_last_step.empty() ? line.before_earlier_step : line.before_last_step;
+    Upload& next = *first.begin()->second;
+    MemoryPool* const pool = find_room(next);
+    if (pool == nullptr) break;
+    resume(next, *pool);
+  }
+  if (!line.has_waiters() || line.unlimited != nullptr || !allows_excess_) return;
+  Upload& oldest = *std::ranges::find_if(line.all, [](const auto& one) {
+                      return one.second->is_waiting_;
+                    })->second;
+  line.unlimited = &oldest;
+  resume(oldest, own_pool(oldest.size_class()));
+}
+
+std::vector<SessionId> UploadMemory::waiting_sessions() const {
+  std::vector<SessionId> sessions;
+  for (const auto& [key, line] : lines_) {
+    for (const auto& [ticket, upload] : line.all) {
+      if (upload->is_waiting_) sessions.push_back(upload->session_);
+    }
+  }
+  return sessions;
+}
+
+std::set<SessionId> UploadMemory::stalled_sessions() const {
+  std::set<SessionId> sessions;
+  if (waiter_count_ == 0) return sessions;
+  // A virtual host that has used up its share waits only for its own sessions.
+  std::set<const MemoryPool*> full_pools;
+  for (const auto& [key, line] : lines_) {
+    const MemoryPool& pool = key.second == kLargeMessage ? large_pool_ : medium_pool_;
+    if (line.has_waiters() && pool.is_within_share(key.first)) full_pools.insert(&pool);
+  }
+  for (const auto& [key, line] : lines_) {
+    for (const auto& [ticket, upload] : line.all) {
+      if (!upload->has_stalled()) continue;
+      const MemoryPool* const pool = upload->reservation_.pool();
+      if (full_pools.contains(pool) ||
+          has_waiters(key.first, pool == &large_pool_ ? kLargeMessage : kMediumMessage))
+        sessions.insert(upload->session_);
+    }
+  }
+  return sessions;
+}
+
+// ---- one upload
+
+Upload::Upload(UploadMemory& memory, SessionId session, const std::string& vhost,
+               SizeClass size_class, std::function<void()> wake)
+    : memory_(memory),
+      session_(session),
+      line_(memory.lines_.try_emplace({vhost, size_class}).first),
+      ticket_(++memory.last_ticket_),
+      wake_(std::move(wake)),
+      reservation_(memory.own_pool(size_class).reserve(vhost, 0)),
+      progressed_at_(memory.time_.now) {
+  line_->second.all.emplace(ticket_, this);
+}
+
+Upload::~Upload() {
+  end_wait();
+  UploadMemory::Line& line = line_->second;
+  if (line.unlimited == this) line.unlimited = nullptr;
+  line.all.erase(ticket_);
+  if (line.all.empty()) memory_.lines_.erase(line_);
+  memory_.has_changed_ = true;
+}
+
+bool Upload::reserve(std::uint64_t used_bytes, std::uint64_t wanted_bytes, bool is_last_step) {
+  // The socket may have read ahead before the message's size was known.
+  if (used_bytes > reservation_.bytes()) reservation_.grow(used_bytes - reservation_.bytes());
+  end_wait();
+  if (wanted_bytes <= reservation_.bytes()) return true;
+  wanted_bytes_ = wanted_bytes;
+  UploadMemory::Line& line = line_->second;
+  MemoryPool* pool = line.has_waiters() ? nullptr : memory_.find_room(*this);
+  if (line.unlimited == this) pool = &memory_.own_pool(size_class());
+  if (pool != nullptr) {
+    take_from(*pool);
+    return true;
+  }
+  (is_last_step ? line.before_last_step : line.before_earlier_step).emplace(ticket_, this);
+  is_waiting_ = true;
+  ++memory_.waiter_count_;
+  memory_.has_changed_ = true;
+  return false;
+}
+
+void Upload::take_from(MemoryPool& pool) {
+  end_wait();
+  reservation_ = pool.reserve(vhost(), wanted_bytes_);
+}
+
+void Upload::end_wait() {
+  if (!std::exchange(is_waiting_, false)) return;
+  line_->second.before_last_step.erase(ticket_);
+  line_->second.before_earlier_step.erase(ticket_);
+  --memory_.waiter_count_;
+}
+
+void Upload::note_progress(std::uint64_t received, std::uint64_t total, bool is_paused) {
+  received_bytes_ = received;
+  if (std::exchange(is_paused_, is_paused) || received >= progress_bytes_ + total / 10) {
+    progressed_at_ = memory_.time_.now;
+    progress_bytes_ = received;
+  }
+}
+
+bool Upload::has_stalled() const {
+  const LoopTime& time = memory_.time_;
+  return !is_paused_ && time.now - time.recent_pause >= progressed_at_ + kMaxUploadStall;
+}
+
+}  // namespace segue::router
