@@ -12,6 +12,8 @@ struct MemoryShares {
   /// The most and the least that all sessions together may hold in publishes, output and consumers.
   std::uint64_t max_session_bytes() const { return limit / 2; }
   std::uint64_t min_session_bytes() const { return limit / 8; }
+  /// The most that they may hold while reserved deliveries and uploads exceed that budget.
+  std::uint64_t peak_session_bytes() const { return limit - limit / 4; }
   /// The size below which the whole process is kept. The remainder absorbs bursts.
   std::uint64_t process_bytes() const { return limit - limit / 8; }
   /// The memory for all pending requests.

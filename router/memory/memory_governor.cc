@@ -200,6 +200,15 @@ std::uint64_t MemoryGovernor::count_excess_sessions() const {
                   (other_bytes_ - shares_.lightweight_admission_bytes()) / kBusySessionBytes);
 }
 
+std::uint64_t MemoryGovernor::ceiling() const {
+  // Each pool can exceed its size by one message. With a small limit, that alone can exceed the
+  // budget, although every session keeps to the rules.
+  const std::uint64_t reserved = delivery_memory_.used_bytes() + upload_memory_.used_bytes();
+  const std::uint64_t available =
+      std::min(shares_.peak_session_bytes(), left_after(shares_.process_bytes(), other_bytes_));
+  return std::max(budget_, std::min(budget_ + reserved, available));
+}
+
 void MemoryGovernor::enforce_limits(std::uint64_t excess_sessions, bool has_blocked) {
   bool checks_readers = false;
   std::set<SessionId> stalled_uploads;
@@ -211,7 +220,8 @@ void MemoryGovernor::enforce_limits(std::uint64_t excess_sessions, bool has_bloc
       return time_.now > reader.second.checked_at + kMaxCheckInterval;
     });
   }
-  const bool is_short = held_ > budget_ || excess_sessions > 0;
+  const std::uint64_t excess_bytes = left_after(held_, ceiling());
+  const bool is_short = excess_bytes > 0 || excess_sessions > 0;
   if (!is_short && !has_blocked && !checks_readers && stalled_uploads.empty()) return;
 
   std::vector<SessionLoad> loads;
@@ -232,7 +242,7 @@ void MemoryGovernor::enforce_limits(std::uint64_t excess_sessions, bool has_bloc
                               .blocked_sessions = std::min(max_sessions_, shares_.sessions()) / 2,
                               .blocked_bytes = budget_ / 2,
                               .excess_sessions = excess_sessions,
-                              .excess_bytes = left_after(held_, budget_)};
+                              .excess_bytes = excess_bytes};
   for (const Closure& closure : choose_sessions_to_close(loads, limits)) carry_out(closure);
 }
 

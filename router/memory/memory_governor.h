@@ -78,6 +78,8 @@ class MemoryGovernor {
   std::uint64_t own_bytes_of(const Session& session) const;
   /// Adjusts the windows of the sessions that publish, and notes which are full.
   void send_windows(const std::vector<Session*>& publishers);
+  /// Returns the memory that the sessions may hold before the largest are closed.
+  std::uint64_t ceiling() const;
   /// Closes sessions, if necessary. `has_blocked` is true if any publisher waits for space.
   void enforce_limits(std::uint64_t excess_sessions, bool has_blocked);
   /// Returns how many lightweight sessions must go to free the memory that no session reports, such
