@@ -21,9 +21,10 @@ cd build/planted
 for bug in "${bugs[@]}"; do
   name=$(basename "$bug" .patch)
   expected=$(sed -n 's/^Expected failure: //p' "$bug")
+  tests=$(sed -n 's/^Tests: //p' "$bug")
   git apply "$bug"
   build release segue_simulation_tests
-  build/release/bin/segue_simulation_tests --gtest_filter='Seeds/*' >"$name.log" 2>&1 || true
+  build/release/bin/segue_simulation_tests --gtest_filter="${tests:-Seeds/*}" >"$name.log" 2>&1 || true
   found=$(grep -m 1 "^seed .* failed: $expected" "$name.log") ||
     die "the simulator did not report '$expected' for $name" "its output is in $PWD/$name.log"
   say "found $name: $found"

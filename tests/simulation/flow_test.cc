@@ -41,8 +41,9 @@ void for_each_seed(const std::vector<std::uint64_t>& memory_limits_mib,
     FlowRun run(seed, mib * kMiB);
     if (run.world().failure().empty()) script(run);
     if (run.world().failure().empty()) run.drain_and_finish();
-    EXPECT_EQ(run.world().failure(), "")
-        << "seed " << seed << ", " << run.cluster().nodes().size() << " nodes, " << mib << " MiB";
+    EXPECT_TRUE(run.world().failure().empty())
+        << fmt::format("\nseed {} with {} nodes and {} MiB failed: {}", seed,
+                       run.cluster().nodes().size(), mib, run.world().failure());
   }
 }
 

@@ -1,6 +1,7 @@
 """Busy, slow and stalled clients do not starve the others. Uses default settings and real sockets."""
 
 import contextlib
+import itertools
 import random
 import re
 import threading
@@ -43,6 +44,15 @@ def store(channel, queue, bodies):
     channel.declare(queue, passive=True)
 
 
+def declare_beside(cluster, channel, other):
+    """Returns the name of a new queue that has the same node as `other`."""
+    node_of = lambda queue: cluster.get(f"queues/%2F/{queue}")["node"]
+    for number in itertools.count():
+        channel.declare(queue := f"reports{number}")
+        if node_of(queue) == node_of(other):
+            return queue
+
+
 @contextlib.contextmanager
 def busy_workers(channels, queue):
     """Lets each channel consume without a prefetch limit, and finish 20 jobs a second."""
@@ -67,15 +77,16 @@ def busy_workers(channels, queue):
 @pytest.mark.separate_processes
 @pytest.mark.parametrize("nodes", [3, 8])
 def test_busy_workers_do_not_hold_up_a_large_message(make_cluster, connect, nodes):
-    cluster = make_cluster(nodes=nodes, production_defaults=True, settings={"shards": 1})
+    cluster = make_cluster(nodes=nodes, production_defaults=True)
     publisher = connect(cluster)
     store(publisher, "jobs", [random.randbytes(10 * KIB)] * 11000)
+    reports = declare_beside(cluster, publisher, "jobs")
     with busy_workers([connect(cluster) for _ in range(4)], "jobs"):
         eventually(lambda: publisher.ready("jobs") < 10000)
         bodies = [random.randbytes(12 * MIB), *[b"small"] * 50]
-        store(publisher, "reports", bodies)
+        store(publisher, reports, bodies)
         reader = connect(cluster)
-        reader.consume("reports", no_ack=True)
+        reader.consume(reports, no_ack=True)
         assert [reader.receive().body == body for body in bodies] == [True] * len(bodies)
         assert publisher.ready("jobs") > 0
 
@@ -139,7 +150,7 @@ def amqp10_uploader(server, stack):
 
 
 def mqtt_uploader(server, stack):
-    client = stack.enter_context(mqtt_client.Client(server.mqtt_address()))
+    client = stack.enter_context(mqtt_client.Client(server.address(listener="mqtt")))
     client.socket = SlowSocket(client.socket)
     return lambda body: client.publish("photos", body, qos=1)
 
