@@ -99,7 +99,7 @@ void RouterSnapshot::add(const DeliveryMemory& memory) {
       .add(memory.standing_bytes(), {{"state", "standing"}});
   report_
       .gauge("segue_router_delivery_wait_seconds",
-             "How long the oldest delivery that waits for the router's memory has waited.")
+             "How long the oldest request of a node for delivery memory has waited.")
       .add(std::chrono::duration<double>(memory.longest_wait()).count());
 }
 

@@ -98,8 +98,6 @@ struct Consumer {
   /// When the client last settled a delivery or held none, and the settled deliveries at that time.
   TimePoint progressed_at{};
   std::uint64_t progress = 0;
-  /// Until this time, the next message counts as waiting for the router's memory.
-  TimePoint waits_for_memory_until{};
 
   std::size_t metadata_bytes = 0;   // of the tag, the arguments and the stream filters
   std::size_t settled_ranges = 0;   // in all subscriptions

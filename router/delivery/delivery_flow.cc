@@ -204,7 +204,6 @@ void DeliveryFlow::send_limits(const Subscription& subscription) {
 void DeliveryFlow::deliver(Subscription& subscription, v1::NodeDelivery& delivery,
                            SharedBytes bodies, Reservation memory) {
   Consumer& consumer = *subscription.consumer;
-  consumer.waits_for_memory_until = {};
   subscription.delivered += delivery.count();
   const std::uint64_t bytes = memory.bytes();
   // A node sends a large message alone, so that its receivers can share the body.

@@ -550,6 +550,7 @@ void DeliveryPath::on_catalog_replaced() {
 
 void DeliveryPath::on_tick() {
   gets_.on_tick();
+  std::erase_if(memory_waits_, [this](const auto& wait) { return wait.second <= time_.now; });
   if (time_.now < next_scan_) return;
   // Visiting thousands of subscriptions on every tick would keep an idle router busy.
   const std::size_t thousands = std::min<std::size_t>(consumers_.subscriptions().size() / 1000, 10);
@@ -679,13 +680,28 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
 }
 
 void DeliveryPath::on_credit_waits(const v1::CreditWaits& waits) {
+  const auto record = [this](SessionId id, QueueId waiting) {
+    const v1::QueueDefinition* const queue = catalog_.state().find_queue(waiting);
+    const Session* const session = sessions_.find(id);
+    if (queue == nullptr || session == nullptr) return;
+    const QueueId parent(queue->partition_of() != 0 ? queue->partition_of() : queue->id());
+    memory_waits_[parent] = time_.now + std::chrono::seconds(1);
+    session->ledger()->report_throttle(v1::THROTTLE_DELIVERY_MEMORY, time_.now);
+  };
+  std::set<ConsumerId> others;
   for (const std::uint64_t id : waits.consumers()) {
-    const Subscription* const subscription = consumers_.find(ConsumerId(id));
-    if (subscription == nullptr) continue;
-    Consumer& consumer = *subscription->consumer;
-    consumer.waits_for_memory_until = time_.now + std::chrono::seconds(1);
-    if (const Session* const session = sessions_.find(consumer.session))
-      session->ledger()->report_throttle(v1::THROTTLE_DELIVERY_MEMORY, time_.now);
+    if (const Subscription* const subscription = consumers_.find(ConsumerId(id))) {
+      record(subscription->consumer->session, subscription->queue);
+    } else {
+      others.emplace(id);
+    }
+  }
+  if (others.empty()) return;
+  for (const auto& [session, gets] : gets_.all()) {
+    if (gets.pending_requests.empty()) continue;
+    for (const auto& [queue, subscription] : gets.subscriptions()) {
+      if (others.contains(subscription.id)) record(session, queue);
+    }
   }
 }
 

@@ -101,6 +101,8 @@ class DeliveryPath {
   std::vector<const Consumer*> consumers(std::optional<QueueId> queue) const;
   /// Returns the approximate memory used for the session's consumers and Get deliveries.
   std::uint64_t held_bytes(const Session& session) const;
+  /// Returns true if a consumer or a get of the queue has recently waited for this router's memory.
+  bool waits_for_memory(QueueId queue) const { return memory_waits_.contains(queue); }
   /// Returns the size of the session's unsent deliveries whose memory no other delivery waits for.
   std::uint64_t unawaited_bytes(const Session& session) const;
   /// Returns the number of consumers, per-session records and unconfirmed acks in memory. Used to
@@ -186,6 +188,7 @@ class DeliveryPath {
   std::deque<Reader> unchecked_;
   TimePoint next_scan_{};  // of all subscriptions, by on_tick()
   std::map<QueueId, Resize> resizes_;
+  std::map<QueueId, TimePoint> memory_waits_;  // when each report expires
 };
 
 }  // namespace segue::router

@@ -134,10 +134,11 @@ v1::Diagnosis diagnose_backlog(const v1::QueueDescription& queue) {
                  "The next messages belong to groups whose consumers have not acknowledged the "
                  "earlier ones.");
   }
-  return cause(v1::Diagnosis::CAUSE_PREFETCH_LIMIT,
-               fmt::format("Every consumer is at its prefetch limit: they hold {}, and have "
-                           "acknowledged none in the last few seconds.",
-                           counted(queue.unacked(), "message")));
+  return cause(
+      v1::Diagnosis::CAUSE_PREFETCH_LIMIT,
+      fmt::format("Every consumer is at its prefetch limit or has unread deliveries: they hold {}, "
+                  "and have acknowledged none in the last few seconds.",
+                  counted(queue.unacked(), "message")));
 }
 
 v1::Diagnosis diagnose_memory_wait(const v1::ConsumerDescription& waiter) {
@@ -244,7 +245,7 @@ std::optional<int> attention_rank(const v1::QueueDescription& queue, v1::Diagnos
       return rank_if(!is_brief && !is_polled && !is_intended, is_parked ? 5 : 2);
     }
     case v1::Diagnosis::CAUSE_ROUTER_MEMORY:
-      return rank_if(!is_brief, 1);
+      return rank_if(!is_brief, 0);  // the holders of that memory often count as stalled
     case v1::Diagnosis::CAUSE_PREFETCH_LIMIT:
     case v1::Diagnosis::CAUSE_BUSY_GROUPS:
     case v1::Diagnosis::CAUSE_GROWING:

@@ -201,7 +201,6 @@ v1::ConsumerDescription LocalClients::describe(const Consumer& consumer) const {
   description.set_delivered(consumer.last_tag());
   description.set_unacked(consumer.unsettled());
   description.set_held_ms(held_ms(consumer));
-  description.set_waits_for_memory(waits_for_memory(consumer));
   description.set_timeout_ms(settings.ack_timeout_ms());
   return description;
 }
@@ -253,20 +252,19 @@ v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) c
     if (own != found.end() && (*own)->session == blocking) blocker = describe(**own);
     *blocker.mutable_session() = describe(*session);
   }
+  const v1::QueueDefinition* const queue =
+      catalog_.state().find_queue(query.vhost(), query.request().queue_status().name());
+  if (queue != nullptr && delivery_.waits_for_memory(QueueId(queue->id())))
+    *page.add_consumers() = describe_memory_wait(query);
   if (found.empty()) return page;
   const Consumer& holder =
       *std::ranges::max(found, {}, [this](const Consumer* one) { return held_ms(*one); });
   v1::ConsumerDescription& longest = *page.add_consumers() = describe(holder);
   if (!shows(query, sessions_.find(holder.session))) longest.clear_session();
-  if (std::ranges::any_of(found, [this](const Consumer* one) { return waits_for_memory(*one); })) {
-    longest.set_waits_for_memory(true);
-    add_memory_holders(query, longest);
-  }
   return page;
 }
 
-void LocalClients::add_memory_holders(const v1::RouterQuery& query,
-                                      v1::ConsumerDescription& waiter) const {
+v1::ConsumerDescription LocalClients::describe_memory_wait(const v1::RouterQuery& query) const {
   constexpr std::size_t kListedHolders = 3;
   // A session with less has only its consumers and buffers.
   constexpr std::uint64_t kMinHeldBytes = 4 << 10;
@@ -277,19 +275,22 @@ void LocalClients::add_memory_holders(const v1::RouterQuery& query,
   });
   std::ranges::sort(holders, std::greater());
   holders.resize(std::min(holders.size(), kListedHolders));
+  v1::ConsumerDescription waiter;
+  waiter.set_waits_for_memory(true);
   for (const auto& [bytes, id] : holders) {
     v1::MemoryHolder& holder = *waiter.add_memory_holders();
     *holder.mutable_session() = sessions_.find(id)->describe();
     holder.set_bytes(bytes);
   }
+  return waiter;
 }
 
 v1::Reply LocalClients::longest_holders(const v1::RouterQuery& query) const {
   v1::Reply reply;
   for (const std::uint64_t queue : query.holders_of()) {
     v1::ConsumerDescription& longest = *reply.mutable_list_consumers_ok()->add_consumers();
+    longest.set_waits_for_memory(delivery_.waits_for_memory(QueueId(queue)));
     for (const Consumer* consumer : delivery_.consumers(QueueId(queue))) {
-      if (waits_for_memory(*consumer)) longest.set_waits_for_memory(true);
       if (held_ms(*consumer) <= longest.held_ms()) continue;
       longest.set_held_ms(held_ms(*consumer));
       longest.set_unacked(consumer->unsettled());

@@ -45,11 +45,8 @@ class LocalClients {
   v1::ListConsumersOk list_consumers(const v1::RouterQuery& query) const;
   v1::ListConsumersOk longest_holder(const v1::RouterQuery& query) const;
   v1::Reply longest_holders(const v1::RouterQuery& query) const;
-  bool waits_for_memory(const Consumer& consumer) const {
-    return time_.now < consumer.waits_for_memory_until;
-  }
-  /// Fills in v1::ConsumerDescription.memory_holders with the sessions that the user may see.
-  void add_memory_holders(const v1::RouterQuery& query, v1::ConsumerDescription& waiter) const;
+  /// Describes a wait for memory, and the largest holders that the user may see.
+  v1::ConsumerDescription describe_memory_wait(const v1::RouterQuery& query) const;
   Status close(const v1::RouterQuery& query);
 
   const std::uint64_t consumer_base_;

@@ -88,8 +88,9 @@ CreditClaim& Subscriptions::claim_for_gets(Consumer& consumer, const Queue& queu
     const auto wake = [this, id = queue.messages.id()] {
       if (Queue* const found = queues_.find_queue(id)) queues_.wake(*found);
     };
-    consumer.set_claim(std::make_unique<CreditClaim>(
-        credit_.of(consumer.peer()), queue.messages.totals().vhost, CreditClaim::Owner{wake}));
+    consumer.set_claim(
+        std::make_unique<CreditClaim>(credit_.of(consumer.peer()), queue.messages.totals().vhost,
+                                      CreditClaim::Owner{wake, {}, consumer.number()}));
   }
   return *consumer.claim();
 }

@@ -102,13 +102,17 @@ def test_a_wait_for_memory_is_reported_and_ends_with_its_message(make_cluster, c
     reader = connect(cluster)
     reader.consume("reports", no_ack=True)
 
-    def diagnosis():
-        found = cluster.get("queues/%2F/reports/diagnosis")
+    store(publisher, "polled", [body])
+    connect(cluster).send(spec.Basic.Get(queue="polled"))
+
+    def diagnosis(queue):
+        found = cluster.get(f"queues/%2F/{queue}/diagnosis")
         return found["cause"] == "router_memory" and found["text"]
 
-    assert len(re.findall(r"laptop.*? on connection r1\S+ with 15", eventually(diagnosis))) == 3
+    for queue in ("reports", "polled"):
+        assert len(re.findall(r"laptop.*? on connection r1\S+ with 15", eventually(lambda: diagnosis(queue)))) == 3
     states = [(one["state"], one.get("throttle_reason")) for one in cluster.get("connections")]
-    assert states.count(("flow", "delivery_memory")) == 1
+    assert states.count(("flow", "delivery_memory")) == 2
     assert Scrape(cluster, "r1")("segue_router_delivery_wait_seconds") > 0
 
     # Smaller messages of other queues do not wait.
