@@ -1,6 +1,7 @@
 #include "router/flow/upload_memory.h"
 
 #include <algorithm>
+#include <bit>
 
 namespace segue::router {
 
@@ -9,25 +10,47 @@ namespace {
 /// An upload has stalled if less than a tenth of it arrives in this time.
 constexpr Duration kMaxUploadStall = std::chrono::seconds(30);
 
+/// Returns the nominal size of the line for a message of `bytes`.
+std::uint64_t line_size_of(std::uint64_t bytes) {
+  return size_class_of(bytes) == kLargeMessage ? std::bit_ceil(bytes) : 1 << 20;
+}
+
 }  // namespace
 
-void UploadMemory::update(std::uint64_t budget, std::uint64_t held_bytes,
-                          std::uint64_t draining_bytes) {
+void UploadMemory::update(std::uint64_t budget, std::uint64_t held_bytes, BytesByVhost draining) {
   const std::uint64_t eighth = budget / 8;
   const std::uint64_t other_bytes = held_bytes - std::min(held_bytes, used_bytes());
   const auto left_of = [&](std::uint64_t bytes) { return bytes - std::min(bytes, other_bytes); };
   large_pool_.set_capacity(left_of(6 * eighth));
   medium_pool_.set_capacity(std::min(eighth, left_of(7 * eighth)));
-  // A slow disk must slow the uploads down. Memory that does not drain must not stop them for good.
-  allows_excess_ = held_bytes < 6 * eighth || draining_bytes < eighth;
+  budget_ = budget;
+  held_bytes_ = held_bytes;
+  draining_ = std::move(draining);
+  draining_bytes_ = 0;
+  for (const auto& [vhost, bytes] : draining_) draining_bytes_ += bytes;
   has_changed_ = true;
   medium_pool_.prune();
   large_pool_.prune();
 }
 
 bool UploadMemory::has_waiters(const std::string& vhost, SizeClass size_class) const {
-  const auto line = lines_.find({vhost, size_class});
-  return line != lines_.end() && line->second.has_waiters();
+  const auto waits = [&](const auto& line) {
+    return size_class_of(line.first.second) == size_class && line.second.has_waiters();
+  };
+  return std::any_of(lines_.lower_bound({vhost, 0}), lines_.upper_bound({vhost, UINT64_MAX}),
+                     waits);
+}
+
+bool UploadMemory::allows_excess(const LineKey& key) const {
+  // A slow disk must slow the uploads down. Memory that does not drain must not stop them for good.
+  if (draining_bytes_ < budget_ / 8) return true;
+  // The publishes may wait for one paused node. Leave room for smaller messages and for other
+  // virtual hosts, which may go elsewhere.
+  const auto& [vhost, max_bytes] = key;
+  const auto own = draining_.find(vhost);
+  const bool has_backlog = own != draining_.end() && own->second >= budget_ / 16;
+  const std::uint64_t margin = std::min(max_bytes, budget_ / 16) * (has_backlog ? 4 : 1);
+  return held_bytes_ + margin < budget_;
 }
 
 MemoryPool* UploadMemory::find_room(const Upload& upload) {
@@ -45,10 +68,10 @@ MemoryPool* UploadMemory::find_room(const Upload& upload) {
 
 void UploadMemory::end_iteration() {
   if (waiter_count_ == 0 || !std::exchange(has_changed_, false)) return;
-  for (auto& [key, line] : lines_) serve(line);
+  for (auto& [key, line] : lines_) serve(key, line);
 }
 
-void UploadMemory::serve(Line& line) {
+void UploadMemory::serve(const LineKey& key, Line& line) {
   const auto resume = [](Upload& upload, MemoryPool& pool) {
     upload.take_from(pool);
     upload.wake_();
@@ -61,11 +84,12 @@ void UploadMemory::serve(Line& line) {
     if (pool == nullptr) break;
     resume(next, *pool);
   }
-  if (!line.has_waiters() || line.unlimited != nullptr || !allows_excess_) return;
+  if (!line.has_waiters() || line.unlimited != nullptr || !allows_excess(key)) return;
   Upload& oldest = *std::ranges::find_if(line.all, [](const auto& one) {
                       return one.second->is_waiting_;
                     })->second;
   line.unlimited = &oldest;
+  held_bytes_ += std::min(key.second, budget_ / 16);
   resume(oldest, own_pool(oldest.size_class()));
 }
 
@@ -85,7 +109,8 @@ std::set<SessionId> UploadMemory::stalled_sessions() const {
   // A virtual host that has used up its share waits only for its own sessions.
   std::set<const MemoryPool*> full_pools;
   for (const auto& [key, line] : lines_) {
-    const MemoryPool& pool = key.second == kLargeMessage ? large_pool_ : medium_pool_;
+    const MemoryPool& pool =
+        size_class_of(key.second) == kLargeMessage ? large_pool_ : medium_pool_;
     if (line.has_waiters() && pool.is_within_share(key.first)) full_pools.insert(&pool);
   }
   for (const auto& [key, line] : lines_) {
@@ -103,13 +128,13 @@ std::set<SessionId> UploadMemory::stalled_sessions() const {
 // ---- one upload
 
 Upload::Upload(UploadMemory& memory, SessionId session, const std::string& vhost,
-               SizeClass size_class, std::function<void()> wake)
+               std::uint64_t max_bytes, std::function<void()> wake)
     : memory_(memory),
       session_(session),
-      line_(memory.lines_.try_emplace({vhost, size_class}).first),
+      line_(memory.lines_.try_emplace({vhost, line_size_of(max_bytes)}).first),
       ticket_(++memory.last_ticket_),
       wake_(std::move(wake)),
-      reservation_(memory.own_pool(size_class).reserve(vhost, 0)),
+      reservation_(memory.own_pool(size_class()).reserve(vhost, 0)),
       progressed_at_(memory.time_.now) {
   line_->second.all.emplace(ticket_, this);
 }
@@ -141,6 +166,10 @@ bool Upload::reserve(std::uint64_t used_bytes, std::uint64_t wanted_bytes, bool 
   ++memory_.waiter_count_;
   memory_.has_changed_ = true;
   return false;
+}
+
+bool Upload::suits(std::uint64_t total) const {
+  return size_class_of(total) == size_class() && line_size_of(total) <= line_->first.second;
 }
 
 void Upload::take_from(MemoryPool& pool) {

@@ -21,17 +21,19 @@ class Upload;
 /// docs/design/flow-control.md.
 ///
 /// An upload reserves memory in steps, as its bytes arrive. Without memory its socket is not read.
-/// Uploads that need only their last step come first. If all of a virtual host's memory is spread
-/// over unfinished messages, the oldest may exceed the limit, so that one always finishes. Not
-/// thread-safe.
+/// A virtual host has one line for medium messages, and one for each power of two above. In a line,
+/// uploads that need only their last step come first, and the oldest may exceed the limit. So one
+/// always finishes, and slow uploads do not stop those of another size. Not thread-safe.
 class UploadMemory {
  public:
+  using BytesByVhost = std::map<std::string, std::uint64_t, std::less<>>;
+
   /// `time` must outlive this object.
-  UploadMemory(std::uint64_t budget, const LoopTime& time) : time_(time) { update(budget, 0, 0); }
+  UploadMemory(std::uint64_t budget, const LoopTime& time) : time_(time) { update(budget, 0, {}); }
 
   /// Sizes the pools by what the sessions leave of their `budget`. They hold `held_bytes`,
-  /// including their uploads. Of those, `draining_bytes` are publishes that will soon be stored.
-  void update(std::uint64_t budget, std::uint64_t held_bytes, std::uint64_t draining_bytes);
+  /// including their uploads. Of those, `draining` are publishes that will soon have an outcome.
+  void update(std::uint64_t budget, std::uint64_t held_bytes, BytesByVhost draining);
   /// Resumes the uploads that fit. Call before the connections have their turns.
   void end_iteration();
 
@@ -43,7 +45,7 @@ class UploadMemory {
  private:
   friend class Upload;
 
-  /// The uploads of one virtual host and size class. They are listed by age, oldest first.
+  /// The uploads of one virtual host and range of sizes. They are listed by age, oldest first.
   struct Line {
     std::map<std::uint64_t, Upload*> all;
     std::map<std::uint64_t, Upload*> before_last_step;     // waiting
@@ -52,7 +54,7 @@ class UploadMemory {
 
     bool has_waiters() const { return !before_last_step.empty() || !before_earlier_step.empty(); }
   };
-  using LineKey = std::pair<std::string, SizeClass>;
+  using LineKey = std::pair<std::string, std::uint64_t>;  // the virtual host and largest size
 
   /// Returns the pool that has the memory which `upload` wants, or null.
   MemoryPool* find_room(const Upload& upload);
@@ -60,7 +62,9 @@ class UploadMemory {
     return size_class == kLargeMessage ? large_pool_ : medium_pool_;
   }
   bool has_waiters(const std::string& vhost, SizeClass size_class) const;
-  void serve(Line& line);
+  /// Returns true if the sessions' budget has room for an upload beyond the limit of its pool.
+  bool allows_excess(const LineKey& key) const;
+  void serve(const LineKey& key, Line& line);
 
   const LoopTime& time_;
   MemoryPool medium_pool_;
@@ -68,16 +72,22 @@ class UploadMemory {
   std::map<LineKey, Line> lines_;
   std::uint64_t last_ticket_ = 0;
   std::size_t waiter_count_ = 0;
-  bool allows_excess_ = true;
-  bool has_changed_ = false;  // since the waiters were last served
+  std::uint64_t budget_ = 0;
+  std::uint64_t held_bytes_ = 0;  // includes the excess that was allowed since update()
+  BytesByVhost draining_;
+  std::uint64_t draining_bytes_ = 0;  // the sum of `draining_`
+  bool has_changed_ = false;          // since the waiters were last served
 };
 
 /// Holds the memory for the unfinished message of one session. Not thread-safe.
 class Upload {
  public:
-  /// `memory` must outlive this object. `wake` reports that a wait has ended, and must not call
-  /// this object.
-  Upload(UploadMemory& memory, SessionId session, const std::string& vhost, SizeClass size_class,
+  /// The `max_bytes` of a message whose size is not known.
+  static constexpr std::uint64_t kAnySize = 1ull << 32;
+
+  /// `memory` must outlive this object. `max_bytes` is the message's size, or a bound for it.
+  /// `wake` reports that a wait has ended, and must not call this object.
+  Upload(UploadMemory& memory, SessionId session, const std::string& vhost, std::uint64_t max_bytes,
          std::function<void()> wake);
   ~Upload();
   Upload(const Upload&) = delete;
@@ -91,12 +101,14 @@ class Upload {
   void note_progress(std::uint64_t received, std::uint64_t total, bool is_paused);
   /// Returns the value of the last note_progress().
   std::uint64_t received_bytes() const { return received_bytes_; }
-  SizeClass size_class() const { return line_->first.second; }
+  /// Returns true if a message of `total` bytes may stay in this upload's line.
+  bool suits(std::uint64_t total) const;
 
  private:
   friend class UploadMemory;
 
   const std::string& vhost() const { return line_->first.first; }
+  SizeClass size_class() const { return size_class_of(line_->first.second); }
   bool has_stalled() const;
   /// Ends any wait, and makes the reservation `wanted_bytes_` of `pool`.
   void take_from(MemoryPool& pool);

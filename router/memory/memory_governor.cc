@@ -104,7 +104,7 @@ void MemoryGovernor::review() {
   ticks_ = 0;
   held_ = sessions_.idle_bytes();
   std::uint64_t shared = 0;
-  std::uint64_t draining = 0;
+  UploadMemory::BytesByVhost draining;
   bool has_blocked = false;
   std::vector<std::pair<Session*, std::uint64_t>> idle;
   std::vector<Session*> publishers;
@@ -117,7 +117,7 @@ void MemoryGovernor::review() {
     if (ledger.recent_bytes > 0 || ledger.unconfirmed() > 0) {
       publishers.push_back(&session);
       has_blocked |= ledger.is_blocked(time_.now);
-      if (!ledger.is_blocked(time_.now)) draining += ledger.held_bytes();
+      if (!ledger.is_blocked(time_.now)) draining[session.identity().vhost] += ledger.held_bytes();
     } else if (ledger.held_bytes() == 0 && session.output().is_idle()) {
       idle.emplace_back(&session, bytes);
     }
@@ -136,7 +136,7 @@ void MemoryGovernor::review() {
   enforce_limits(excess_sessions, has_blocked);
   send_windows(publishers);
   delivery_memory_.set_budget(budget_);
-  upload_memory_.update(budget_, held_, draining);
+  upload_memory_.update(budget_, held_, std::move(draining));
   for (const SessionId id : upload_memory_.waiting_sessions()) {
     if (const Session* const session = sessions_.find(id))
       session->ledger()->report_throttle(v1::THROTTLE_ROUTER_MEMORY, time_.now);

@@ -75,7 +75,8 @@ void BufferedSocket::allow_input(const Session* session) {
   if (!uploads_.is_idle(input_.awaited_bytes())) {
     const bool is_held =
         !input_.unread().empty() && input_.awaited_bytes() <= input_.unread().size();
-    room = uploads_.room(input_, closed_ ? nullptr : session, is_held);
+    // A client that does not read its replies has stopped its own upload.
+    room = uploads_.room(input_, closed_ ? nullptr : session, is_held && !replies_backed_up());
   }
   if (closed_) return;
   const std::uint64_t window =

@@ -15,22 +15,26 @@ std::uint64_t UploadGate::room(const InputBuffer& input, const Session* session,
   if (partial_bytes_ == 0 && awaits_frame)
     buffer = {frame_bytes, input.memory_bytes(), input.awaited_bytes()};
   const std::uint64_t received = partial_bytes_ + frame_bytes;
-  const std::uint64_t total = std::max(buffer.total, received);
+  const std::uint64_t total = std::min(std::max(buffer.total, received), Upload::kAnySize);
   if (session == nullptr || total <= kUnreservedBytes) {
     upload_.reset();
     return UINT64_MAX;
   }
   // A message that has ended must leave its position in line to the others.
-  if (upload_ == nullptr || received < upload_->received_bytes() ||
-      size_class_of(total) != upload_->size_class()) {
-    upload_ = std::make_unique<Upload>(memory_, session->id(), session->identity().vhost,
-                                       size_class_of(total), [this] { link_.wake(); });
+  const bool is_new = upload_ == nullptr || received < upload_->received_bytes();
+  const bool has_size = buffer.total > 0 && latest_.size <= buffer.total;
+  if (is_new || !upload_->suits(total)) {
+    // A growing message must not pass through every line, because it could exceed the limit in
+    // each.
+    const bool is_unbounded = size_class_of(total) == kLargeMessage && !(is_new && has_size);
+    upload_ =
+        std::make_unique<Upload>(memory_, session->id(), session->identity().vhost,
+                                 is_unbounded ? Upload::kAnySize : total, [this] { link_.wake(); });
   }
 
   // Reserve only in proportion to what has arrived, so that announcing a size takes no memory.
   const std::uint64_t ahead = std::clamp<std::uint64_t>(buffer.size, BufferedSocket::kMinReadAhead,
                                                         BufferedSocket::kMaxReadAhead);
-  const bool has_size = buffer.total > 0 && latest_.size <= buffer.total;
   const std::uint64_t next_size = buffer.size + ahead;
   const std::uint64_t capacity =
       std::max<std::uint64_t>(buffer.capacity, has_size ? capacity_towards(next_size, buffer.total)

@@ -29,7 +29,7 @@ class UploadGate {
   }
   /// Returns how many more bytes the socket may read, or UINT64_MAX if there is no limit. After
   /// returning 0, it wakes the connection when there is memory. `session` is null unless the
-  /// connection is open. `is_paused` is true if the connection does not take input at the moment.
+  /// connection is open. `is_paused` is true if the router makes the connection's input wait.
   std::uint64_t room(const InputBuffer& input, const Session* session, bool is_paused);
 
  private:

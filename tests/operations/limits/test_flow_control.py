@@ -193,3 +193,27 @@ def test_clients_that_announce_large_messages_and_trickle_stop_nobody(photo_serv
     publisher = connect(photo_server)
     store(publisher, "photos", [body, b"small"])
     assert publisher.ready("photos") == 2
+
+
+def test_uploads_that_stall_halfway_do_not_stop_smaller_ones(photo_server, connect):
+    body = random.randbytes(15 * MIB)
+    for channel in [connect(photo_server) for _ in range(8)]:
+        channel.connection.write(channel.publish_frames("photos", body)[:4 * MIB])
+    publisher = connect(photo_server)
+    store(publisher, "photos", [body[:2 * MIB], body[:5 * MIB]])
+    assert publisher.ready("photos") == 2
+
+
+def test_devices_at_their_receive_maximum_hold_no_delivery_memory(photo_server, connect):
+    address = photo_server.address(listener="mqtt")
+    with contextlib.ExitStack() as stack:
+        publisher = stack.enter_context(mqtt_client.Client(address))
+        for number in range(20):
+            device = stack.enter_context(mqtt_client.Client(address, receive_maximum=1))
+            device.subscribe(topic := f"devices/{number}", qos=1)
+            publisher.publish(topic, b"busy", qos=1)
+            publisher.publish(topic, random.randbytes(5 * MIB), qos=1)
+            device.message(ack=False)
+        reader, body = connect(photo_server), random.randbytes(6 * MIB)
+        store(reader, "reports", [body])
+        assert reader.get("reports").body == body

@@ -19,8 +19,8 @@ class UploadMemoryTest : public testing::Test {
   static constexpr std::uint64_t kBudget = 800;
 
   bool start(std::uint64_t session, std::uint64_t bytes, const std::string& vhost = "/",
-             SizeClass size_class = kLargeMessage) {
-    uploads_[session] = std::make_unique<Upload>(memory_, SessionId(session), vhost, size_class,
+             std::uint64_t message_bytes = 15 << 20) {
+    uploads_[session] = std::make_unique<Upload>(memory_, SessionId(session), vhost, message_bytes,
                                                  [this, session] { woken_.push_back(session); });
     return uploads_[session]->reserve(0, bytes, /*is_last_step=*/false);
   }
@@ -70,16 +70,33 @@ TEST_F(UploadMemoryTest, AnUploadThatIsAboutToFinishComesBeforeANewOne) {
 TEST_F(UploadMemoryTest, NeitherSmallerMessagesNorOtherVirtualHostsWait) {
   fill();
   EXPECT_FALSE(start(5, 10));
-  EXPECT_TRUE(start(6, 10, "/", kMediumMessage));
+  EXPECT_TRUE(start(6, 10, "/", 500 << 10));
   EXPECT_TRUE(start(7, 100, "shop"));
 }
 
 TEST_F(UploadMemoryTest, ASlowDiskStopsUploadsButAFullOneDoesNot) {
-  memory_.update(kBudget, 700, /*draining_bytes=*/700);
+  memory_.update(kBudget, 700, /*draining=*/{{"/", 700}});
   EXPECT_FALSE(start(1, 100));
   EXPECT_THAT(resumed(), IsEmpty());
-  memory_.update(kBudget, 700, /*draining_bytes=*/0);
+  memory_.update(kBudget, 700, /*draining=*/{});
   EXPECT_THAT(resumed(), ElementsAre(1));
+}
+
+TEST_F(UploadMemoryTest, SlowUploadsDoNotStopThoseOfAnotherSize) {
+  fill();
+  EXPECT_FALSE(grow(1, 400));
+  EXPECT_THAT(resumed(), ElementsAre(1));
+  EXPECT_FALSE(start(5, 10));
+  EXPECT_FALSE(start(6, 10, "/", 5 << 20));
+  EXPECT_THAT(resumed(), ElementsAre(6));
+}
+
+TEST_F(UploadMemoryTest, PublishesForAPausedNodeLeaveRoomForSmallerOnesAndOtherVirtualHosts) {
+  memory_.update(256 << 20, 210 << 20, /*draining=*/{{"/", 210 << 20}});
+  EXPECT_FALSE(start(1, 1 << 20));
+  EXPECT_FALSE(start(2, 1 << 20, "/", 2 << 20));
+  EXPECT_FALSE(start(3, 1 << 20, "shop"));
+  EXPECT_THAT(resumed(), ElementsAre(2, 3));
 }
 
 TEST_F(UploadMemoryTest, AnUploadStallsOnlyWhileItIsReadAndMattersOnlyWhileOthersWait) {
