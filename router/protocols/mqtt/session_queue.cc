@@ -141,7 +141,7 @@ void SessionQueue::consume(Context::OnReply then) {
   v1::Request request;
   v1::Consume& wanted = *request.mutable_consume();
   wanted.set_queue(name());
-  wanted.set_prefetch_count(context_.services.config.mqtt.prefetch);
+  wanted.set_prefetch_count(context_.prefetch_count());
   wanted.set_displace(true);
   wanted.set_reports_positions(true);
   wanted.set_cancel_on_restart(true);

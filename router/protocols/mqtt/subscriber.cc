@@ -296,8 +296,7 @@ v1::Request Subscriber::shared_consume() const {
   v1::Consume& consume = *message.mutable_consume();
   consume.set_queue(shared_queue());
   // Prefetch no more than the client accepts, so that other members of the group can take the rest.
-  consume.set_prefetch_count(std::min<std::uint32_t>(context_.client.receive_maximum,
-                                                     context_.services.config.mqtt.prefetch));
+  consume.set_prefetch_count(context_.prefetch_count());
   return message;
 }
 
