@@ -273,7 +273,7 @@ limits:
   # Maximum unconfirmed bytes from one router to one node.
   # Unit: bytes. From 64KiB to 16GiB. Default: 64MiB.
   node_publish_window_bytes: 64MiB
-  # Maximum bytes in flight to one consumer. A session has at most 4MiB from each node unread in the router.
+  # Maximum bytes in flight to one consumer. A session has at most 6MiB from each node unread in the router.
   # Unit: bytes. From 64KiB to 16GiB. Default: 16MiB.
   delivery_window_bytes: 16MiB
   # Maximum number of client sessions per router.

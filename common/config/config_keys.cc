@@ -230,7 +230,7 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Maximum unconfirmed bytes from one router to one node.",
      SEGUE_FIELD(limits.node_publish_window_bytes)},
     {"limits.delivery_window_bytes", kSize, false, "16MiB", 64 * kKiB, 16 * kGiB, "",
-     "Maximum bytes in flight to one consumer. A session has at most 4MiB from each node unread in "
+     "Maximum bytes in flight to one consumer. A session has at most 6MiB from each node unread in "
      "the router.",
      SEGUE_FIELD(limits.delivery_window_bytes)},
     {"limits.max_sessions", kCount, false, "18000", 1, 1'000'000, "",

@@ -7,8 +7,9 @@ namespace segue::router {
 
 namespace {
 
-/// Enough to keep a link busy. Limits both an account's credit and the cap of a session.
-constexpr std::uint64_t kMaxStandingBytes = 4 << 20;
+/// Limits both an account's credit and the cap of a session. Grants and receipts travel behind the
+/// publishes on their link. With half of this, a consumer of 1 MiB messages falls behind.
+constexpr std::uint64_t kMaxStandingBytes = 8 << 20;
 /// An account ends after this time without a delivery. The next one then needs a round trip.
 constexpr Duration kMaxUnusedTime = std::chrono::minutes(10);
 

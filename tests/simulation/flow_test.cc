@@ -221,7 +221,7 @@ TEST(FlowSimulation, DeliveryToAStalledReaderStopsEarly) {
     run.run_for(2s);
     std::size_t held = 0;
     for (const AmqpQueue& queue : queues) held += (count - run.count_ready(queue)) * bytes;
-    // It may have about 4 MiB and one more message from each node, besides its socket's buffer.
+    // It may have a few MiB and one more message from each node, besides its socket's buffer.
     if (held > 5 * kMiB + bytes)
       run.world().fail(fmt::format("stalled reader holds too much: {} bytes", held));
   });
