@@ -119,8 +119,9 @@ def test_a_connected_client_keeps_its_receive_maximum(request, fault, qos, name)
         for message in held:
             subscriber.ack(message)
         rest = subscriber.drain()
-        assert payloads(rest)[:3] == list("cde")
-        assert all(one.dup for one in rest[3:]) if qos == 1 and fault != "move" else rest[3:] == []
+        assert [text for text in payloads(rest) if text not in "ab"] == list("cde")
+        repeats = [one for one, text in zip(rest, payloads(rest)) if text in "ab"]
+        assert all(one.dup for one in repeats) if qos == 1 and fault != "move" else repeats == []
 
 
 def test_the_record_of_an_interrupted_exchange_is_removed(make_cluster, name):

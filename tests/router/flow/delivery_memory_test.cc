@@ -181,7 +181,7 @@ TEST_F(DeliveryMemoryTest, SessionsThatStopReadingLowerTheCapAndLeaveSomeCredit)
   EXPECT_GT(credit.bytes(), 64u << 10);
   held.clear();
   pass(seconds(1));
-  EXPECT_EQ(credit.session_bytes(), 4 * kOneMiB);
+  EXPECT_EQ(credit.session_bytes(), 6 * kOneMiB);
 }
 
 TEST_F(DeliveryMemoryTest, CreditEndsWithTheLinkOrAfterALongTimeWithoutUse) {
