@@ -199,8 +199,8 @@ struct Queue : Lane {
   }
   /// Returns true if publishes must pass refuse_overflow().
   bool may_refuse() const { return settings.limits.rejects || last_values; }
-  /// Returns true if the next consumer will take a message as soon as its router has answered.
-  /// Limits that drop undelivered messages should wait for that.
+  /// Returns true if the next consumer waits only for its router to grant credit. A length limit or
+  /// a TTL of 0 must not drop messages during that round trip.
   bool expects_grant() const {
     const Consumer* const next = readers ? readers->ring.front() : nullptr;
     return next != nullptr && next->expects_grant();

@@ -173,7 +173,7 @@ void PublishConfirms::schedule_flush(const std::shared_ptr<PublishLedger>& ledge
 }
 
 void PublishConfirms::audit_rejection(const Session& session, const v1::Error& error) const {
-  // A forged user_id is a failed precondition.
+  // Also audit PRECONDITION_FAILED, because a forged user_id is rejected with that code.
   const Code code = code_from_number(error.code());
   if (is_refusal(code) || code == Code::kPreconditionFailed)
     context_.audit.on_refused(session, "publish", error.entity(), Status(code, error.text()));

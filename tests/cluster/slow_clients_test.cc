@@ -126,7 +126,7 @@ TEST_F(SlowClientsOfARouter, StalledSessionsShareABudgetAndDoNotBlockOthers) {
     taken += batch.value().size();
     batch.value().ack();
   }
-  // Each stalled socket takes a few MiB, which need no memory in the router.
+  // The kernel buffers a few MiB for each stalled socket, so only some messages stay queued.
   EXPECT_GT(ready("large"), 0u);
   // The allowance beyond the 64 MiB of deliveries is for per-client and socket buffers.
   expect_router_grew_at_most(120 * kMiB);

@@ -47,7 +47,7 @@ bool MqttDevice::has_all_of(const MqttDevice& sender) const {
 Duration MqttDevice::iterate() {
   if (connection_) input_ += connection_->receive();
   while (input_.size() >= 2) {
-    // The device's packets are short, so their length has one byte.
+    // The device receives only packets below 128 bytes, whose Remaining Length takes one byte.
     const std::size_t size = 2 + static_cast<std::size_t>(input_[1]);
     if (input_.size() < size) break;
     const std::string packet = input_.substr(0, size);

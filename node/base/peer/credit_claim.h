@@ -14,7 +14,7 @@ namespace segue::node {
 /// if there is none. All sizes include the overhead of the messages. Reactor thread only.
 ///
 /// To deliver, call room(). If that returns 0, call wait(), and try again after Owner::wake.
-/// Otherwise call spend(), and then pay_for() with the finished delivery.
+/// Otherwise call spend() for the messages, and pay_for() to record that credit in their delivery.
 class CreditClaim {
  public:
   /// A session may always wait for this much of small messages. Their consumers would otherwise
@@ -51,7 +51,8 @@ class CreditClaim {
 
   /// Spends a part of the last room(). Returns the size class for release().
   SizeClass spend(std::uint64_t bytes);
-  /// Returns true if the next spend() needs a new delivery, because it draws on another grant.
+  /// Returns true if the next spend() would use another grant than the previous one. A delivery
+  /// names only one grant, so the caller must then start a new delivery.
   bool changes_grant() const { return unpaid_.bytes > 0 && unpaid_.grant != source().grant; }
   /// Records in `delivery` the credit that was spent since the previous call.
   void pay_for(v1::NodeDelivery& delivery);
