@@ -22,6 +22,7 @@ struct WaitingGet {
   std::uint64_t consumer = 0;
   bool no_ack = false;
   std::uint64_t session = 0;
+  bool small_only = false;  // see v1::QueueGet
 };
 
 /// The consumers and waiting get requests of one queue.

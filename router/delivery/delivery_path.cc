@@ -455,7 +455,7 @@ void DeliveryPath::list_readers(SessionId session, const SessionConsumers& state
 }
 
 void DeliveryPath::list_readers(SessionId session, const GetDeliveries& gets) {
-  if (gets.unsettled() == 0 && gets.pending_requests.empty()) return;
+  if (gets.unsettled() == 0 && gets.pending_requests.empty() && gets.waiting_requests == 0) return;
   for (const auto& [queue, subscription] : gets.subscriptions())
     unchecked_.push_back({session, queue, std::nullopt});
 }

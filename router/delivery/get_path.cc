@@ -15,6 +15,8 @@ namespace {
 constexpr int kMaxGetRetries = 20;
 /// The maximum number of unsettled Get deliveries per session.
 constexpr std::size_t kMaxUnsettledGets = 65536;
+/// A session fetches no large message while this much of the earlier ones waits in the router.
+constexpr std::uint64_t kMaxUnreadBytes = 6 << 20;
 
 }  // namespace
 
@@ -64,6 +66,10 @@ void GetPath::send(Get get) {
   request.set_queue_id(id.value);
   request.mutable_get()->set_no_ack(get.no_ack);
   request.mutable_get()->set_session(session->id().value);
+  // A lone Get needs no turn, which saves a round trip for its large message.
+  const bool is_alone = gets.pending_requests.empty() && gets.waiting_requests == 0 &&
+                        session->reply_bytes() < kMaxUnreadBytes;
+  request.mutable_get()->set_small_only(!is_alone && !get.has_large_turn);
   if (route.node != nullptr) {
     GetDeliveries::Subscription* subscription = gets.find(id);
     if (subscription == nullptr) subscription = &gets.add(id, ConsumerId(next_id_++), route);
@@ -86,13 +92,43 @@ void GetPath::send(Get get) {
   if (number != 0) gets.pending_requests.insert(number);
 }
 
-void GetPath::on_reply(const Get& get, QueueId queue, v1::QueueReply& reply,
+void GetPath::on_reply(Get get, QueueId queue, v1::QueueReply& reply, const SharedBytes& body) {
+  const SessionId session = get.context.session();
+  const auto state = deliveries_.find(session);
+  if (state == deliveries_.end()) return;
+  state->second.pending_requests.erase(reply.request_id());
+  if (std::exchange(get.has_large_turn, false)) large_.at(session).is_fetching = false;
+  if (reply.too_large()) {
+    get.queues.push_back(queue);
+    large_[session].waiting.push_back(std::move(get));
+    ++state->second.waiting_requests;
+  } else {
+    complete(get, queue, reply, body);
+  }
+  fetch_large(session);
+}
+
+void GetPath::fetch_large(SessionId id) {
+  const auto found = large_.find(id);
+  if (found == large_.end() || found->second.is_fetching) return;
+  LargeGets& large = found->second;
+  if (large.waiting.empty()) {
+    large_.erase(found);
+    return;
+  }
+  const Session* const session = sessions_.find(id);
+  if (session == nullptr || session->reply_bytes() >= kMaxUnreadBytes) return;
+  Get get = std::move(large.waiting.front());
+  large.waiting.pop_front();
+  --deliveries_.at(id).waiting_requests;
+  large.is_fetching = get.has_large_turn = true;
+  send(std::move(get));
+}
+
+void GetPath::complete(const Get& get, QueueId queue, v1::QueueReply& reply,
                        const SharedBytes& body) {
   const RequestContext& context = get.context;
-  const auto state = deliveries_.find(context.session());
-  if (state == deliveries_.end()) return;
-  GetDeliveries& gets = state->second;
-  gets.pending_requests.erase(reply.request_id());
+  GetDeliveries& gets = deliveries_.at(context.session());
   if (!reply.has_error() && !reply.has_delivery() && !get.queues.empty()) return send(get);
   if (reply.has_error()) return context.fail(reply.error());
   v1::Reply answer;
@@ -145,6 +181,10 @@ void GetPath::finish_partitioned(Get get, v1::Reply answer, SharedBytes body) {
 
 void GetPath::on_tick() {
   for (Get& get : std::exchange(deferred_, {})) get_from_partitions(std::move(get));
+  // fetch_large() may erase entries.
+  std::vector<SessionId> waiting;
+  for (const auto& [session, large] : large_) waiting.push_back(session);
+  for (const SessionId session : waiting) fetch_large(session);
 }
 
 void GetPath::on_lost(const RouteFilter& lost) {
@@ -152,6 +192,7 @@ void GetPath::on_lost(const RouteFilter& lost) {
 }
 
 void GetPath::end_session(SessionId session) {
+  large_.erase(session);
   const auto gets = deliveries_.extract(session);
   if (gets.empty()) return;
   // The nodes do not reply once the subscriptions have ended.

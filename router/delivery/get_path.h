@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <optional>
 #include <unordered_map>
 #include <utility>
@@ -16,7 +17,11 @@
 namespace segue::router {
 
 /// Runs Get requests, and owns each session's unsettled deliveries from them. A Get on a
-/// partitioned queue tries one partition after another. Not thread-safe.
+/// partitioned queue tries one partition after another.
+///
+/// A session fetches large messages one at a time, and only while its client reads them. Its other
+/// Gets ask for a small message, and wait here if the node has a large one instead. They must not
+/// wait on the node, where they would hold up the queue's other clients. Not thread-safe.
 class GetPath {
  public:
   /// `next_id` is the counter from which all subscriptions take their ids. The references must
@@ -47,7 +52,7 @@ class GetPath {
   std::optional<std::pair<SessionId, std::uint64_t>> timed_delivery(ConsumerId subscription,
                                                                     std::uint64_t number) const;
   /// Returns the number of records in memory. Used to detect leaks.
-  std::size_t retained_count() const { return deliveries_.size() + timed_.size(); }
+  std::size_t retained_count() const { return deliveries_.size() + timed_.size() + large_.size(); }
 
  private:
   /// A Get request, and the partitions that it has yet to try, the next one last.
@@ -57,11 +62,20 @@ class GetPath {
     std::vector<QueueId> queues;
     QueueId partitioned{};  // the queue, if it has partitions
     int retries = 0;        // how often it may still wait for new partitions to open
+    bool has_large_turn = false;
+  };
+  /// The Gets of one session that have found a large message.
+  struct LargeGets {
+    std::deque<Get> waiting;
+    bool is_fetching = false;  // a Get with `has_large_turn` awaits its reply
   };
 
   void get_from_partitions(Get get);
   void send(Get get);
-  void on_reply(const Get& get, QueueId queue, v1::QueueReply& reply, const SharedBytes& body);
+  void on_reply(Get get, QueueId queue, v1::QueueReply& reply, const SharedBytes& body);
+  void complete(const Get& get, QueueId queue, v1::QueueReply& reply, const SharedBytes& body);
+  /// Repeats the session's oldest Get that has found a large message, if it is that one's turn.
+  void fetch_large(SessionId id);
   /// Completes a Get on a partitioned queue, with the count of all partitions.
   void finish_partitioned(Get get, v1::Reply answer, SharedBytes body);
 
@@ -74,6 +88,7 @@ class GetPath {
   std::unordered_map<SessionId, GetDeliveries> deliveries_;
   /// The session and queue of each subscription, if the session reports timeouts.
   std::unordered_map<ConsumerId, std::pair<SessionId, QueueId>> timed_;
+  std::unordered_map<SessionId, LargeGets> large_;
   std::uint64_t turn_ = 0;     // rotates the partition that a Get tries first
   std::vector<Get> deferred_;  // until the next tick
 };

@@ -149,6 +149,8 @@ class Session {
   /// Returns the memory of the large bodies to which the output still refers. Other sessions may
   /// refer to the same ones.
   std::uint64_t shared_bytes() const { return own_bodies_ == nullptr ? 0 : own_bodies_->used(); }
+  /// Returns the part of shared_bytes() that is not for a consumer, such as the results of gets.
+  std::uint64_t reply_bytes() const { return reply_bodies_ == nullptr ? 0 : reply_bodies_->used(); }
   /// Returns the number of messages sent to the session's consumers.
   std::uint64_t delivered() const { return delivered_; }
   /// Returns when the client last settled a delivery, or was reported to have received one.
@@ -198,7 +200,8 @@ class Session {
   const LoopTime& time_;
   EndedList& ended_list_;
   MemoryAccount& shared_bodies_;
-  std::unique_ptr<MemoryAccount> own_bodies_;  // null until the first large body
+  std::unique_ptr<MemoryAccount> own_bodies_;    // null until the first large body
+  std::unique_ptr<MemoryAccount> reply_bodies_;  // null until the first in a reply
   std::function<void()> on_wake_;
   ReplyQueue reply_queue_;
   Reads audited_reads_;

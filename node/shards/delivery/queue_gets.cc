@@ -41,7 +41,7 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
   queue.recent_get_until =
       (clock_.now + kRecentGetTime).time_since_epoch() / std::chrono::seconds(1);
   queues_.make_readers(queue).gets.push_back(
-      {peer, request_id, get.consumer(), get.no_ack(), get.session()});
+      {peer, request_id, get.consumer(), get.no_ack(), get.session(), get.small_only()});
   if (serve(queue) == Step::kRetryLater && queues_.scans().exhausted()) queues_.wake(queue);
 }
 
@@ -66,10 +66,15 @@ Step QueueGets::serve(Queue& queue) {
         shards_.of(lane).leader.propose_watermark(lane);
       if (next.wait != LaneMessages::Wait::kNothing && next.wait != LaneMessages::Wait::kEmpty)
         return Step::kRetryLater;
-      if (next.run.count > 0 && must_wait(*consumer, queue, next.run)) return Step::kRetryLater;
-      queue.count_turn(lane, next.run.count);
-      rates_.charge(queue, next.run.count, get.peer);
-      deliver(get, *consumer, lane, next.run);
+      const bool is_large = next.run.count > 0 && starts_large(next.run);
+      if (is_large && get.small_only) {
+        reply_too_large(get);
+      } else {
+        if (is_large && must_wait(*consumer, queue, next.run)) return Step::kRetryLater;
+        queue.count_turn(lane, next.run.count);
+        rates_.charge(queue, next.run.count, get.peer);
+        deliver(get, *consumer, lane, next.run);
+      }
       consumer->end_wait();
     }
     passes = 0;
@@ -80,8 +85,7 @@ Step QueueGets::serve(Queue& queue) {
 }
 
 bool QueueGets::must_wait(Consumer& consumer, const Queue& queue, const MessageRun& run) {
-  if (!starts_large(run) || subscriptions_.claim_for_gets(consumer, queue).admits(run.body_bytes()))
-    return false;
+  if (subscriptions_.claim_for_gets(consumer, queue).admits(run.body_bytes())) return false;
   blocked_.insert(queue.messages.id());
   return true;
 }
@@ -131,6 +135,13 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
   }
   reply.set_remaining(lane.parent->ready());
   output_.queue_reply(get.peer, std::move(reply), std::move(bodies));
+}
+
+void QueueGets::reply_too_large(const WaitingGet& get) {
+  v1::QueueReply reply;
+  reply.set_request_id(get.request_id);
+  reply.set_too_large(true);
+  output_.queue_reply(get.peer, std::move(reply), {});
 }
 
 void QueueGets::end_gets_of(Queue& queue) {

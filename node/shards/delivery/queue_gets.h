@@ -43,10 +43,11 @@ class QueueGets {
 
  private:
   LaneMessages::Next next(Lane& lane, Consumer& consumer);
-  /// Returns true if the first message of `run` is large, and the router has no memory for it yet.
-  /// The get then stays queued.
+  /// Returns true if the router has no memory yet for the large message in `run`. The get then
+  /// stays queued.
   bool must_wait(Consumer& consumer, const Queue& queue, const MessageRun& run);
   void deliver(const WaitingGet& get, Consumer& consumer, Lane& lane, const MessageRun& run);
+  void reply_too_large(const WaitingGet& get);
   void fail(PeerId peer, std::uint64_t request_id, v1::Error error);
 
   QueueTable& queues_;

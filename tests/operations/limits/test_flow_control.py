@@ -14,7 +14,7 @@ from pika import spec
 import amqp10_client
 import mqtt_client
 import stomp_client
-from amqp_client import Connection
+from amqp_client import Connection, method_frame
 from cluster import SingleProcess, eventually, running_cluster
 from monitoring import Scrape
 from tenant_checks import memory_mib
@@ -122,6 +122,23 @@ def test_a_wait_for_memory_is_reported_and_ends_with_its_message(make_cluster, c
     store(publisher, "reports", [b"after the purge"])
     assert reader.receive().body == b"after the purge"
     assert "session_shed" not in cluster.log("r1")
+
+
+@pytest.mark.parametrize("count, size", [(30, 5 * MIB), (200, 500 * KIB)])
+def test_pipelined_gets_take_little_memory_until_their_client_reads(make_cluster, connect, count, size):
+    cluster = make_cluster(nodes=1, production_defaults=True)
+    publisher, body = connect(cluster), random.randbytes(size)
+    store(publisher, "photos", [bytes([number]) + body for number in range(count)])
+    connection = connect(cluster).connection
+    channels = [connection.channel() for _ in range(count)]
+    connection.write(b"".join(method_frame(one.number, spec.Basic.Get(queue="photos")) for one in channels))
+    eventually(lambda: publisher.ready("photos") < count)
+
+    # The waiting gets do not hold up another client of the same queue.
+    assert publisher.get("photos", no_ack=False).body[1:] == body
+    assert (count - 1 - publisher.ready("photos")) * size < 20 * MIB
+    store(publisher, "photos", [bytes([count]) + body])
+    assert len({one.receive().body[0] for one in channels}) == count
 
 
 class SlowSocket:
