@@ -31,19 +31,22 @@ std::string literal_pattern(std::string_view text) {
 }
 
 /// Replaces the variables of a topic permission. Without a client id, {client_id} stays as it is.
-std::string expand_variables(std::string_view expression, std::string_view user,
+std::string expand_variables(std::string_view expression, Users::Right right, std::string_view user,
                              std::string_view vhost, std::string_view client_id) {
   constexpr std::string_view kVhost = "{vhost}";
+  constexpr std::string_view kMatchesNothing = "(?!)";
   std::string expanded;
   while (!expression.empty()) {
     const bool is_user = expression.starts_with(kUserVariable);
     if (is_user || expression.starts_with(kVhost)) {
-      expanded += literal_pattern(is_user ? user : vhost);
+      const std::string_view name = is_user ? user : vhost;
+      const bool is_unsafe = right == Users::Right::kRead && has_wildcard_word(name);
+      expanded += is_unsafe ? kMatchesNothing : literal_pattern(name);
       expression.remove_prefix((is_user ? kUserVariable : kVhost).size());
     } else if (!client_id.empty() && expression.starts_with(kClientIdVariable)) {
       // An id with a wildcard would reach the topics of all other clients, so it matches nothing.
       const bool is_plain = client_id.find_first_of("*#+") == std::string_view::npos;
-      expanded += is_plain ? "(?:" + literal_pattern(client_id) + ")" : "(?!)";
+      expanded += is_plain ? "(?:" + literal_pattern(client_id) + ")" : kMatchesNothing;
       expression.remove_prefix(kClientIdVariable.size());
     } else {
       expanded += expression.front();
@@ -55,11 +58,16 @@ std::string expand_variables(std::string_view expression, std::string_view user,
 
 }  // namespace
 
-Result<Pattern> Users::compile_topic_pattern(std::string_view expression, std::string_view user,
-                                             std::string_view vhost) {
+bool has_wildcard_word(std::string_view name) {
+  const std::string words = "." + std::string(name) + ".";
+  return words.find(".*.") != words.npos || words.find(".#.") != words.npos;
+}
+
+Result<Pattern> Users::compile_topic_pattern(std::string_view expression, Right right,
+                                             std::string_view user, std::string_view vhost) {
   if (expression.empty()) return Pattern::compile("^$");
   if (expression.size() > Pattern::kMaxBytes) return Pattern::compile(expression);  // fails
-  return Pattern::compile(expand_variables(expression, user, vhost, ""));
+  return Pattern::compile(expand_variables(expression, right, user, vhost, ""));
 }
 
 v1::PermissionDefinition Users::with_user_name(v1::PermissionDefinition permission) {
@@ -81,14 +89,15 @@ void Users::set(const v1::UserDefinition& user) {
   stored.hash = std::hash<std::string>()(user.SerializeAsString());
   stored.topics.clear();
   for (const v1::TopicPermission& topic : user.topic_permissions()) {
-    const auto pattern = [&](const std::string& expression) {
+    const auto pattern = [&](const std::string& expression, Right right) {
       return TopicPattern{
-          compile_topic_pattern(expression, user.name(), topic.vhost()),
+          compile_topic_pattern(expression, right, user.name(), topic.vhost()),
           expression.find(kClientIdVariable) == std::string::npos ? "" : expression};
     };
-    stored.topics.emplace(std::pair(topic.vhost(), topic.exchange()),
-                          TopicPatterns{pattern(topic.write()), pattern(topic.read()),
-                                        !Pattern::matches_everything(topic.write())});
+    stored.topics.emplace(
+        std::pair(topic.vhost(), topic.exchange()),
+        TopicPatterns{pattern(topic.write(), Right::kWrite), pattern(topic.read(), Right::kRead),
+                      !Pattern::matches_everything(topic.write())});
   }
 }
 
@@ -217,7 +226,7 @@ bool Users::may_use_topic(std::string_view user, std::string_view vhost, Right r
   const Pattern* pattern = &*granted.compiled;
   if (!client_id.empty() && !granted.per_client.empty()) {
     ClientPattern& own = cache[right == Right::kWrite ? 0 : 1];
-    std::string expanded = expand_variables(granted.per_client, user, vhost, client_id);
+    std::string expanded = expand_variables(granted.per_client, right, user, vhost, client_id);
     work += static_cast<std::int64_t>(expanded.size());
     if (expanded.size() > Pattern::kMaxBytes) return false;
     if (expanded != own.expanded) {

@@ -15,6 +15,10 @@
 
 namespace segue {
 
+/// Returns true if one of the dot-separated words of `name` is `*` or `#`. In a binding key, such a
+/// name would match the topics of everyone else.
+bool has_wildcard_word(std::string_view name);
+
 /// Stores a catalog's users and their compiled permission patterns. Not thread-safe.
 class Users {
  public:
@@ -29,9 +33,10 @@ class Users {
   };
   using ClientPatterns = std::array<ClientPattern, 2>;
 
-  /// Compiles a pattern of a topic permission, after replacing {username} and {vhost}.
-  static Result<Pattern> compile_topic_pattern(std::string_view expression, std::string_view user,
-                                               std::string_view vhost);
+  /// Compiles a pattern of a topic permission, after replacing {username} and {vhost}. In the
+  /// pattern for reading, a name for which has_wildcard_word() is true matches nothing.
+  static Result<Pattern> compile_topic_pattern(std::string_view expression, Right right,
+                                               std::string_view user, std::string_view vhost);
 
   /// Returns the permission with the user's name, as literal text, in place of {username}.
   static v1::PermissionDefinition with_user_name(v1::PermissionDefinition permission);

@@ -116,12 +116,12 @@ Status check_patterns(const v1::PermissionDefinition& wanted) {
 }
 
 Status check_patterns(const std::string& user, const v1::TopicPermission& topic) {
-  const auto check = [&](const char* which, const std::string& expression) {
+  const auto check = [&](const char* which, Users::Right right, const std::string& expression) {
     return check_pattern(which, user, expression,
-                         Users::compile_topic_pattern(expression, user, topic.vhost()));
+                         Users::compile_topic_pattern(expression, right, user, topic.vhost()));
   };
-  SEGUE_RETURN_IF_ERROR(check("write", topic.write()));
-  return check("read", topic.read());
+  SEGUE_RETURN_IF_ERROR(check("write", Users::Right::kWrite, topic.write()));
+  return check("read", Users::Right::kRead, topic.read());
 }
 
 Status decide_set_user(const CatalogState& state, const v1::UserChange& wanted,

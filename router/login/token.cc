@@ -152,6 +152,7 @@ std::optional<ScopePattern> parse_scope_pattern(std::string_view text, const Jso
       if (claim == nullptr || !claim->is_string() || as_string(*claim)->empty())
         return std::nullopt;
       literal = *as_string(*claim);
+      pattern.has_wildcard_claim |= has_wildcard_word(literal);
     }
     bytes += literal.size();
     if (bytes > kMaxScopePatternBytes ||

@@ -39,6 +39,11 @@ bool ScopePattern::matches(std::string_view name, std::string_view vhost) const 
   return false;
 }
 
+bool ScopePattern::inserts_wildcard(std::string_view vhost) const {
+  const auto has_vhost = [](const std::string& part) { return part.find(kVhostMark) != part.npos; };
+  return has_wildcard_claim || (std::ranges::any_of(parts, has_vhost) && has_wildcard_word(vhost));
+}
+
 template <typename Accepts>
 bool Rights::has_scope(std::string_view vhost, const Accepts& accepts) const {
   return std::ranges::any_of(principal_.token->scopes, [&](const TokenGrant::Scope& scope) {
@@ -130,7 +135,8 @@ bool Rights::may_use_topic(std::string_view vhost, Right right, std::string_view
   return key.size() <= Users::kMatchedNameBytes &&
          has_scope(vhost, [&](const TokenGrant::Scope& scope) {
            return scope.right == right && scope.routing_key &&
-                  scope.name.matches(exchange, vhost) && scope.routing_key->matches(key, vhost);
+                  scope.name.matches(exchange, vhost) && scope.routing_key->matches(key, vhost) &&
+                  (right != Right::kRead || !scope.routing_key->inserts_wildcard(vhost));
          });
 }
 

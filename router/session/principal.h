@@ -20,8 +20,11 @@ struct ScopePattern {
   static constexpr char kVhostMark = '\0';
 
   std::vector<std::string> parts;
+  bool has_wildcard_claim = false;  // see has_wildcard_word()
 
   bool matches(std::string_view name, std::string_view vhost) const;
+  /// Returns true if a claim or the virtual host would add a wildcard to a binding key.
+  bool inserts_wildcard(std::string_view vhost) const;
 };
 
 /// The rights that a verified OAuth 2 token grants.
