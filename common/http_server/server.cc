@@ -15,6 +15,7 @@
 #include <tuple>
 
 #include "common/tcp_server/server_loop.h"
+#include "common/text/ip_address.h"
 
 namespace segue::http {
 
@@ -53,14 +54,14 @@ class Connection : public std::enable_shared_from_this<Connection> {
         timer_(socket_.executor()),
         site_(std::move(site)),
         position_(site_->connections.insert(site_->connections.end(), this)),
-        address_(socket_.address().text()) {}
+        network_(host_network(socket_.address().text())) {}
   ~Connection() { close(); }
 
   void start(tcp::Transport transport) {
     set_deadline(site_->limits.io_timeout);
     site_->loop.open(
         socket_, transport, tcp::ClientCertificate::kIgnored,
-        [this](const Status&) { address_ = socket_.address().text(); },
+        [this](const Status&) { network_ = host_network(socket_.address().text()); },
         [self = shared_from_this()](const std::optional<std::string>& failure) {
           if (failure) return self->close();
           self->begin_request();
@@ -68,7 +69,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   /// Returns the client of the latest request.
-  const std::string& address() const { return address_; }
+  const std::string& network() const { return network_; }
   /// Returns true from Request::accept until the response has been sent.
   bool logged_in() const { return logged_in_; }
   /// Returns true if closing the connection would discard no complete request.
@@ -222,7 +223,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
       header->second.append(first ? "" : ", ").append(field.value());
     }
     const std::string_view hops = socket_.is_anonymous() ? "" : request.header("x-forwarded-for");
-    request.address = address_ = site_->loop.proxies.client_of(socket_.address(), hops).text();
+    request.address = site_->loop.proxies.client_of(socket_.address(), hops).text();
+    network_ = host_network(request.address);
     unanswered_ = std::stop_source();
     request.abandoned = unanswered_.get_token();
     request.accept = from_handler(&Connection::accept);
@@ -302,7 +304,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   asio::steady_timer timer_;
   const std::shared_ptr<Site> site_;
   const std::list<Connection*>::iterator position_;
-  std::string address_;
+  std::string network_;  // see host_network()
   State state_ = State::kReading;
   bool reading_ = false;
   beast::flat_buffer input_;
@@ -323,13 +325,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
 /// Closes a connection if the site is full. Returns false if there is still no room.
 bool make_room(Site& site) {
   if (site.connections.size() < site.limits.max_connections) return true;
-  std::map<std::string_view, int> unauthenticated;  // by address
+  std::map<std::string_view, int> unauthenticated;  // by network
   for (const Connection* connection : site.connections) {
-    unauthenticated[connection->address()] += !connection->logged_in();
+    unauthenticated[connection->network()] += !connection->logged_in();
   }
   // Of equal candidates, this finds the one whose request began first.
   Connection& victim = **std::ranges::max_element(site.connections, {}, [&](const Connection* one) {
-    return std::tuple(one->logged_in() ? 0 : unauthenticated[one->address()], one->awaits_client());
+    return std::tuple(one->logged_in() ? 0 : unauthenticated[one->network()], one->awaits_client());
   });
   if (victim.logged_in() && !victim.awaits_client()) return false;
   victim.close();

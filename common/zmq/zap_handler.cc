@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/sockets/borrowed_socket.h"
+#include "common/text/ip_address.h"
 
 namespace segue {
 namespace {
@@ -35,7 +36,7 @@ std::string zap_public_key(const std::vector<std::string>& frames) {
 }  // namespace
 
 TimePoint& HandshakeThrottle::full_at(std::string_view address) {
-  return full_at_[std::hash<std::string_view>()(address) % full_at_.size()];
+  return full_at_[std::hash<std::string>()(host_network(std::string(address))) % full_at_.size()];
 }
 
 bool HandshakeThrottle::take(std::string_view address, TimePoint now) {

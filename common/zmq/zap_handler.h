@@ -16,7 +16,8 @@
 namespace segue {
 
 /// Limits how often one address may complete a handshake without logging in afterwards. Uses a
-/// fixed number of token buckets, so addresses with the same hash share one.
+/// fixed number of token buckets, so addresses with the same hash share one. An IPv6 /64 network
+/// counts as one address.
 class HandshakeThrottle {
  public:
   static constexpr int kBurst = 2048;

@@ -117,6 +117,24 @@ TEST_F(HttpServer, ReplacesAWaitingLoginWhenFull) {
   EXPECT_TRUE(abandoned_.stop_requested());
 }
 
+TEST_F(HttpServer, CountsAnIpv6NetworkAsOneAddressWhenFull) {
+  server_->set_trusted_proxies(tcp::TrustedProxies({"127.0.0.1"}));
+  const std::string address = listen({.max_connections = 3});
+  const auto log_in_from = [&](const std::string& source) {
+    held_ = {};
+    auto client = std::make_unique<Client>(
+        address, "PROXY TCP6 " + source + " ::1 40000 80\r\n" + post("/login"));
+    return std::pair(held(), std::move(client));
+  };
+  const auto honest = log_in_from("2001:db8:1::1");
+  const auto first = log_in_from("2001:db8:2::1");
+  const auto second = log_in_from("2001:db8:2::2");
+  EXPECT_THAT(Client(address, "PROXY TCP4 192.0.2.1 127.0.0.1 40000 80\r\n" + post("/")).read_all(),
+              EndsWith("ok"));
+  honest.first({200, "honest"});
+  EXPECT_THAT(honest.second->read_all(), EndsWith("honest"));
+}
+
 TEST_F(HttpServer, AbandonsTheRequestOfAClosedConnection) {
   {
     const Client client(listen({}), post("/login"));

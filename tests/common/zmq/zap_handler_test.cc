@@ -22,6 +22,15 @@ TEST(HandshakeThrottle, LimitsOnlyHandshakesThatLeadToNoLogin) {
   EXPECT_FALSE(throttle.take("10.0.0.1", now + HandshakeThrottle::kRefillInterval));
 }
 
+TEST(HandshakeThrottle, CountsAnIpv6NetworkAsOneAddress) {
+  HandshakeThrottle throttle;
+  const TimePoint now{std::chrono::hours(1)};
+  for (int i = 0; i < HandshakeThrottle::kBurst; ++i)
+    ASSERT_TRUE(throttle.take("2001:db8::" + std::to_string(i), now));
+  EXPECT_FALSE(throttle.take("2001:db8::ffff", now));
+  EXPECT_TRUE(throttle.take("2001:db8:0:1::1", now));
+}
+
 TEST(ZapHandler, ReplacesTheRoutingIdOfAnEncryptedPeer) {
   ZmqContext context;
   Poller poller;
