@@ -69,7 +69,7 @@ void NodeSnapshot::add_queue(QueueId id, const QueueStatistics& statistics) {
   all_.dead_lettering += statistics.dead_lettering;
   all_.body_bytes += statistics.body_bytes;
   all_.disk_bytes += statistics.disk_bytes;
-  all_.head_age_ms = std::max(all_.head_age_ms, statistics.head_age_ms);
+  all_.backlog_age_ms = std::max(all_.backlog_age_ms, statistics.backlog_age_ms);
 
   ListedQueue queue{id, statistics};
   const bool full = listed_.size() == max_queues_;
@@ -123,7 +123,7 @@ void NodeSnapshot::write_messages(metrics::Report& report) const {
       .add(all_.dead_lettering, {{"state", "dead_lettering"}});
   report.gauge("segue_node_message_bytes", "The size of all message bodies.").add(all_.body_bytes);
   report.gauge("segue_node_oldest_message_age_seconds", "The age of the oldest ready message.")
-      .add(seconds_of(all_.head_age_ms));
+      .add(seconds_of(all_.backlog_age_ms));
   report.gauge("segue_node_consumers", "Consumers of all queues.").add(activity.consumers);
   report.gauge("segue_node_queues", "Queues that the node serves.").add(queues_);
   report.gauge("segue_node_omitted_queues", "Queues without series, because of metrics.max_queues.")
@@ -341,7 +341,7 @@ void NodeSnapshot::write_queues(metrics::Report& report) const {
   report.gauge("segue_queue_disk_used_bytes", "The size of the queue's segment files.");
   add_each(&QueueStatistics::disk_bytes);
   report.gauge("segue_queue_oldest_message_age_seconds", "The age of the oldest ready message.");
-  add_each([](const QueueStatistics& queue) { return seconds_of(queue.head_age_ms); });
+  add_each([](const QueueStatistics& queue) { return seconds_of(queue.backlog_age_ms); });
 }
 
 }  // namespace segue::node

@@ -387,6 +387,7 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
   for (const Alarm& alarm : alarms_of(cluster)) {
     if (alarm.kind == v1::ALARM_CERTIFICATE || alarm.kind == v1::ALARM_KEYS_FULL)
       out += fmt::format("\nWarning for {}: {}", printable(alarm.member), alarm.reason);
+    if (alarm.kind == v1::ALARM_CATALOG_FULL) out += "\nWarning: " + alarm.reason;
   }
   out += slow_declares(cluster) + blocked_shards(cluster);
   if (!cluster.catalog_available() && !cluster.shards().empty() && cluster.shards(0).available()) {

@@ -61,7 +61,11 @@ ObjectCost cost_of(const google::protobuf::Message* object) {
   if (const auto* const queue = dynamic_cast<const v1::QueueDefinition*>(object)) {
     const std::uint64_t names = queue->vhost().size() + queue->name().size();
     cost.bytes += (kObjectMemory + kMemoryPerTextByte * names) * queue->partitions().size();
+    cost.queue = queue->name();
   }
+  // The right to use a queue also covers an exchange with its name, so the two share an account.
+  if (const auto* const binding = dynamic_cast<const v1::BindingDefinition*>(object))
+    cost.queue = binding->to_exchange().empty() ? binding->queue() : binding->to_exchange();
   return cost;
 }
 

@@ -16,6 +16,8 @@ struct ObjectCost {
   std::uint64_t bytes = 0;
   /// The number of FieldValues, including those in nested tables and arrays.
   std::uint64_t values = 0;
+  /// The name of a queue, or of a binding's destination. Empty for other objects.
+  std::string queue = {};
 };
 
 /// Returns the cost of an object of any type, or no cost for null. It follows from the object's

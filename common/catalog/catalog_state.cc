@@ -189,6 +189,16 @@ void CatalogState::apply_change(const v1::CatalogChange& change) {
   const std::uint64_t growth = after.bytes - before.bytes;
   objects_by_vhost_[after.bytes > 0 ? after.vhost : before.vhost].memory_bytes += growth;
   memory_bytes_ += growth;
+  const ObjectCost& object = after.bytes > 0 ? after : before;
+  if (object.queue.empty()) return;
+  const auto queue = memory_by_queue_.try_emplace({object.vhost, object.queue}).first;
+  if ((queue->second += growth) == 0) memory_by_queue_.erase(queue);
+}
+
+std::uint64_t CatalogState::memory_of_queue(const std::string& vhost,
+                                            const std::string& name) const {
+  const auto found = memory_by_queue_.find({vhost, name});
+  return found == memory_by_queue_.end() ? 0 : found->second;
 }
 
 const google::protobuf::Message* CatalogState::find_object(const v1::CatalogChange& change) const {

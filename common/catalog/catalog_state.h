@@ -166,6 +166,10 @@ class CatalogState {
   const VhostObjects& objects_in(std::string_view vhost) const;
   /// Returns the sum of VhostObjects::memory_bytes.
   std::uint64_t memory_bytes() const { return memory_bytes_; }
+  /// Returns the part of memory_bytes() that a queue and the bindings to it take.
+  std::uint64_t memory_of_queue(const std::string& vhost, const std::string& name) const;
+  /// Returns that figure for every queue, by virtual host and name.
+  const auto& memory_by_queue() const { return memory_by_queue_; }
   /// Like list_queues(), but covers all virtual hosts. `after` is a virtual host and a name.
   std::vector<const v1::QueueDefinition*> queues_after(
       const std::pair<std::string, std::string>& after, std::size_t limit) const;
@@ -238,6 +242,7 @@ class CatalogState {
   std::map<std::string, v1::VhostDefinition, std::less<>> vhosts_;
   std::map<std::string, VhostObjects, std::less<>> objects_by_vhost_;
   std::uint64_t memory_bytes_ = 0;
+  std::map<Key, std::uint64_t> memory_by_queue_;
   Policies policies_;
   Users users_;
   // Copies of the state share the definitions, whose arguments would take long to copy.

@@ -9,6 +9,9 @@
 #include <set>
 #include <utility>
 
+#include "common/base/utf8.h"
+#include "common/names/mqtt_names.h"
+#include "common/names/mqtt_topics.h"
 #include "common/text/number_format.h"
 #include "common/text/time_text.h"
 
@@ -29,6 +32,40 @@ std::string down_node_reason(const v1::ClusterStatusOk& cluster, const v1::NodeD
   return "it is unreachable and holds " + (replicas == 0
                                                ? counted(node.shards(), "shard")
                                                : "a replica of " + counted(replicas, "shard"));
+}
+
+std::string keys_full_reason(const v1::NodeDescription& node) {
+  std::string text = fmt::format(
+      "it has no memory for new retained topics or last-value keys in {}. Remove some, or raise "
+      "the node's memory_limit",
+      counted(node.vhosts_out_of_keys(), "virtual host"));
+  if (node.largest_key_prefixes().empty()) return text;
+  const v1::KeyPrefix& first = node.largest_key_prefixes(0);
+  const bool is_retained = first.queue() == kMqttRetainedQueue;
+  std::vector<std::string> filters;
+  for (const v1::KeyPrefix& one : node.largest_key_prefixes()) {
+    // Swapping dots and slashes again restores the topic.
+    const std::string prefix = is_retained ? level_key_of_topic(one.prefix()) : one.prefix();
+    filters.push_back(
+        fmt::format("{} ({})", in_quotes(prefix + "#", kMaxTopicBytes), grouped(one.keys())));
+  }
+  return fmt::format("{}. In virtual host {}, most {} match {}", text, in_quotes(first.vhost()),
+                     is_retained ? "retained topics" : "keys of queue " + in_quotes(first.queue()),
+                     fmt::join(filters, ", "));
+}
+
+std::string catalog_full_reason(const v1::ClusterStatusOk& cluster) {
+  const std::string text =
+      "the catalog is nearly full, after which new queues, bindings and MQTT sessions are refused. "
+      "Delete some, or raise memory_limit";
+  std::vector<std::string> queues;
+  for (const v1::QueueSize& one : cluster.largest_queues()) {
+    queues.push_back(fmt::format("{} in {} ({})", in_quotes(one.queue(), kMaxTopicBytes),
+                                 in_quotes(one.vhost()), human_bytes(one.bytes())));
+  }
+  if (queues.empty()) return text;
+  return fmt::format("{}. With the bindings to them, the largest queues or exchanges are {}", text,
+                     fmt::join(queues, ", "));
 }
 
 void add_node_alarms(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node,
@@ -54,13 +91,8 @@ void add_node_alarms(const v1::ClusterStatusOk& cluster, const v1::NodeDescripti
   if (std::string problem = resize_problem(node); !problem.empty()) {
     alarms.push_back({v1::ALARM_RESIZE_BLOCKED, node.id(), std::move(problem), false});
   }
-  if (node.vhosts_out_of_keys() > 0) {
-    alarms.push_back({v1::ALARM_KEYS_FULL, node.id(),
-                      fmt::format("it has no memory for new retained topics or last-value keys in "
-                                  "{}. Remove some, or raise the node's memory_limit",
-                                  counted(node.vhosts_out_of_keys(), "virtual host")),
-                      false});
-  }
+  if (node.vhosts_out_of_keys() > 0)
+    alarms.push_back({v1::ALARM_KEYS_FULL, node.id(), keys_full_reason(node), false});
   if (node.clock_skew_ms() != 0) {
     alarms.push_back(
         {v1::ALARM_CLOCK_SKEW, node.id(),
@@ -299,6 +331,8 @@ std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& cluster) {
     alarms.push_back({v1::ALARM_CATALOG, cluster.catalog_leader(),
                       "the catalog leader is unavailable, so declares fail", true});
   }
+  if (cluster.catalog_nearly_full())
+    alarms.push_back({v1::ALARM_CATALOG_FULL, "", catalog_full_reason(cluster), false});
   for (const v1::NodeDescription& node : cluster.nodes()) add_node_alarms(cluster, node, alarms);
   for (const v1::RouterDescription& router : cluster.routers()) {
     if (!router.unreachable_nodes().empty()) {

@@ -110,7 +110,7 @@ bool nodes_are_empty(const v1::ClusterStatusOk& cluster);
 
 struct Alarm {
   v1::AlarmKind kind;
-  /// The node or router concerned. Empty for an alarm about shards.
+  /// The node or router concerned. Empty for an alarm about shards or the catalog's size.
   std::string member;
   std::string reason;
   /// True if some publishes or declares fail or wait.

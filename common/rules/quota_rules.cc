@@ -18,6 +18,8 @@ namespace {
 constexpr std::uint64_t kHeldPerFreeByte = 4;
 // A virtual host is small if it holds less than the average divided by this number.
 constexpr std::uint64_t kSmallVhostDivisor = 8;
+// Fits the 10,000 subscriptions that a session may have, if their filters have 150 bytes.
+constexpr std::uint64_t kMaxSessionBytes = 80 << 20;
 
 /// Returns the memory of compiled policy patterns, which the length of their text does not show.
 std::uint64_t pattern_memory(Policies::Size size) {
@@ -111,6 +113,21 @@ Status check_memory_share(const CatalogState& state, const CatalogLimits& limits
                             quoted_name(vhost), human_bytes(held), human_bytes(limit)));
 }
 
+/// Keeps one device from using up the catalog, which it shares with the rest of its fleet.
+Status check_session_size(const CatalogState& state, const CatalogLimits& limits,
+                          const ObjectCost& binding) {
+  const std::uint64_t limit = limits.memory_bytes == 0
+                                  ? kMaxSessionBytes
+                                  : std::min(kMaxSessionBytes, limits.memory_bytes / 2);
+  if (!is_mqtt_session_queue(binding.queue) ||
+      state.memory_of_queue(binding.vhost, binding.queue) + binding.bytes <= limit)
+    return {};
+  return Status(Code::kResourceError,
+                fmt::format("the bindings to {} have reached the {} of the catalog's memory "
+                            "that one MQTT session may take; remove some subscriptions or bindings",
+                            quoted_name(binding.queue), human_bytes(limit)));
+}
+
 }  // namespace
 
 Status check_quotas(const CatalogState& state, const CatalogLimits& limits,
@@ -136,8 +153,20 @@ Status check_quotas(const CatalogState& state, const CatalogLimits& limits,
   }
   SEGUE_RETURN_IF_ERROR(check_counts(state, limits, after.vhost, change, open_before, open_after));
   if (after.bytes <= before.bytes) return {};
+  if (change.has_binding_created()) SEGUE_RETURN_IF_ERROR(check_session_size(state, limits, after));
   return check_memory_share(state, limits, after.vhost, after.bytes - before.bytes,
                             adds_partitions);
+}
+
+bool is_nearly_full(const CatalogState& state, const CatalogLimits& limits,
+                    bool has_little_memory) {
+  if (state.queue_count() + state.partition_count() >= limits.max_queues / 10 * 9) return true;
+  const std::uint64_t total = state.memory_bytes() + pattern_memory(state.policies().size());
+  // If the catalog is small, something else has taken the memory.
+  if (has_little_memory && total >= limits.memory_bytes / 4) return true;
+  // With neighbors, the largest virtual host reaches its share at four fifths at the earliest.
+  const bool has_shares = has_neighbors(state, /*vhost=*/"");
+  return has_shares && total >= limits.memory_bytes / 10 * 7;
 }
 
 }  // namespace segue

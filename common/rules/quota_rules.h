@@ -13,6 +13,9 @@ namespace segue {
 /// Maximum number of values in one object's arguments, including those in tables and arrays.
 inline constexpr std::size_t kMaxArgumentValues = 1024;
 
+/// Maximum number of queues and partitions in a cluster.
+inline constexpr std::uint32_t kMaxClusterQueues = 1'000'000;
+
 /// The limits of the whole catalog, which its leader supplies.
 struct CatalogLimits {
   /// Queues and partitions together.
@@ -29,7 +32,12 @@ struct CatalogLimits {
 ///
 /// Returns PRECONDITION_FAILED for more than kMaxArgumentValues, and RESOURCE_ERROR if the cluster
 /// or the virtual host has reached a limit or its share of memory (docs/decisions/0049 and 0076).
+/// Also returns RESOURCE_ERROR if the bindings of an MQTT session's queue would take too much.
 Status check_quotas(const CatalogState& state, const CatalogLimits& limits,
                     const v1::CatalogOperation& operation, const v1::CatalogChange& change);
+
+/// Returns true if check_quotas() will soon refuse growth, for lack of memory or at the limit on
+/// queues. `has_little_memory` is true if a process's measured memory is close to a shortage.
+bool is_nearly_full(const CatalogState& state, const CatalogLimits& limits, bool has_little_memory);
 
 }  // namespace segue

@@ -267,6 +267,14 @@ groups:
           summary: The resize of a queue has been blocked for minutes.
           runbook_url: docs/how-to/respond-to-alerts.md#segueresizeblocked
 
+      - alert: SegueCatalogFull
+        expr: max by (job) (segue_router_cluster_alarms{alarm="catalog_full"}) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: The catalog has little room for more queues and bindings.
+          runbook_url: docs/how-to/respond-to-alerts.md#seguecatalogfull
+
       - alert: SegueKeysFull
         expr: max by (job) (segue_router_cluster_alarms{alarm="keys_full"}) > 0
         for: 3m

@@ -43,6 +43,9 @@ class MemoryBudget {
   void set_process_bytes(std::uint64_t bytes);
   /// Returns true if clients must not create more queues, exchanges, bindings or consumers.
   bool metadata_high() const { return shares_.metadata > shares_.high_metadata_bytes(); }
+  bool metadata_nearly_high() const {
+    return shares_.metadata > shares_.high_metadata_bytes() / 5 * 4;
+  }
   /// Returns true if clients must not publish either, because stored messages need metadata too.
   bool metadata_full() const { return shares_.metadata > shares_.max_metadata_bytes(); }
 

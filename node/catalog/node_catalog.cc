@@ -5,6 +5,7 @@
 
 #include "common/catalog/catalog_memory.h"
 #include "common/catalog/replica_sets.h"
+#include "common/rules/quota_rules.h"
 #include "node/base/status_error.h"
 
 namespace segue::node {
@@ -15,7 +16,6 @@ namespace {
 constexpr Duration kDefinitionsWindow = std::chrono::seconds(30);
 /// Shorter than the default time for which a leader waits for a silent follower.
 constexpr std::int64_t kMaxUnnoticedPauseMs = 1500;
-constexpr std::uint32_t kMaxClusterQueues = 1'000'000;
 
 }  // namespace
 

@@ -177,6 +177,14 @@ LastValueIndex::Matches LastValueIndex::match(std::string_view pattern, std::str
   return found;
 }
 
+std::vector<std::string_view> LastValueIndex::keys_after(std::string_view after,
+                                                         std::size_t limit) const {
+  std::vector<std::string_view> keys;
+  for (auto next = values_.upper_bound(after); next != values_.end() && keys.size() < limit; ++next)
+    keys.push_back(next->first);
+  return keys;
+}
+
 bool LastValueIndex::take_warning(TimePoint now) {
   if (!is_full() || now < next_warning_at_) return false;
   next_warning_at_ = now + std::chrono::minutes(1);

@@ -70,6 +70,10 @@ class LastValueIndex {
   /// work. Skips the keys that differ in a word before the pattern's first `#`.
   Matches match(std::string_view pattern, std::string_view after, std::uint64_t max_bytes) const;
 
+  /// Returns up to `limit` keys after `after`, ascending. They are valid until the next change.
+  std::vector<std::string_view> keys_after(std::string_view after, std::size_t limit) const;
+  std::size_t size() const { return values_.size(); }
+
   /// Returns true if the virtual host may add no key. It gets half of the memory that the others
   /// leave.
   static bool is_full(const QueueTotals& tenant, std::uint64_t node_bytes,

@@ -26,8 +26,10 @@ const ALARMS = {
   etcd: 'etcd problem',
   certificate: 'Certificate expiry',
   keys_full: 'No room for keys',
+  catalog_full: 'Catalog nearly full',
 };
-const WARNINGS = ['certificate', 'clock_skew', 'keys_full', 'resize_blocked', 'slow_node', 'under_replicated'];
+const WARNINGS = ['catalog_full', 'certificate', 'clock_skew', 'keys_full', 'resize_blocked',
+  'slow_node', 'under_replicated'];
 
 export const alarmBanner = ({node, resource, reason}) =>
   banner(WARNINGS.includes(resource) ? 'warn' : 'bad',

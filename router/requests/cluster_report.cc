@@ -5,8 +5,11 @@
 #include <algorithm>
 #include <chrono>
 
+#include "common/catalog/catalog_memory.h"
 #include "common/catalog/membership.h"
+#include "common/catalog/user_tags.h"
 #include "common/monitoring/cluster_health.h"
+#include "common/rules/quota_rules.h"
 #include "common/zmq/cluster_protocol.h"
 
 namespace segue::router {
@@ -45,6 +48,7 @@ v1::ClusterStatusOk ClusterReport::report() const {
   status.set_exchanges(catalog_.state().exchange_count());
   status.set_wall_ms(time_.wall_ms);
   status.set_encrypted_links(encrypted_links_);
+  status.set_catalog_nearly_full(is_catalog_nearly_full());
   add_routers(status);
   add_nodes(status);
   add_versions(status);
@@ -52,6 +56,48 @@ v1::ClusterStatusOk ClusterReport::report() const {
   count_paused_queues(status);
   if (leaders_.catalog_is_lost()) describe_lost_catalog(status);
   return status;
+}
+
+v1::ClusterStatusOk ClusterReport::report_for(SessionId reader) const {
+  v1::ClusterStatusOk status = report();
+  const Session* const session = sessions_.find(reader);
+  if (session == nullptr ||
+      !Rights(catalog_.state().users(), session->principal()).has_role(kMonitoringTag))
+    return status;
+  if (status.catalog_nearly_full()) add_largest_queues(status);
+  for (v1::NodeDescription& node : *status.mutable_nodes()) {
+    if (node.vhosts_out_of_keys() > 0)
+      *node.mutable_largest_key_prefixes() = nodes_.find(node.id())->state.largest_key_prefixes();
+  }
+  return status;
+}
+
+bool ClusterReport::is_catalog_nearly_full() const {
+  // Every process holds the whole catalog, so the one with the least memory limits its size.
+  std::uint64_t least = memory_limit_;
+  bool has_little_memory = false;
+  for (const auto& [id, node] : nodes_.all()) {
+    if (!node->up || node->state.memory_limit() == 0) continue;
+    least = std::min(least, node->state.memory_limit());
+    has_little_memory |= node->state.has_little_memory();
+  }
+  return is_nearly_full(catalog_.state(), {kMaxClusterQueues, catalog_memory_limit(least)},
+                        has_little_memory);
+}
+
+void ClusterReport::add_largest_queues(v1::ClusterStatusOk& status) const {
+  constexpr std::size_t kNamedQueues = 3;
+  const auto& sizes = catalog_.state().memory_by_queue();
+  std::vector<std::pair<std::pair<std::string, std::string>, std::uint64_t>> largest(
+      std::min(kNamedQueues, sizes.size()));
+  const auto bytes_of = [](const auto& queue) { return queue.second; };
+  std::ranges::partial_sort_copy(sizes, largest, std::greater(), bytes_of, bytes_of);
+  for (const auto& [queue, bytes] : largest) {
+    v1::QueueSize& size = *status.add_largest_queues();
+    size.set_vhost(queue.first);
+    size.set_queue(queue.second);
+    size.set_bytes(bytes);
+  }
 }
 
 void ClusterReport::describe_lost_catalog(v1::ClusterStatusOk& status) const {

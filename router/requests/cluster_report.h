@@ -21,7 +21,7 @@ class ClusterReport {
  public:
   ClusterReport(const ClusterConfig& config, std::string router_id, const CatalogView& catalog,
                 const ShardLeaders& leaders, const CatalogLeaderTracker& catalog_leader,
-                NodeTable& nodes, const PublishPath& publish, const SessionTable& sessions,
+                NodeTable& nodes, const PublishPath& publish, SessionTable& sessions,
                 const LoopTime& time)
       : router_id_(std::move(router_id)),
         routers_(config.routers),
@@ -39,7 +39,10 @@ class ClusterReport {
         sessions_(sessions),
         time_(time) {}
 
+  /// Names no queue and no topic, so every user may read the result.
   v1::ClusterStatusOk report() const;
+  /// Adds the names behind the alarms, if the session's user may see everything.
+  v1::ClusterStatusOk report_for(SessionId reader) const;
   /// Adds the statistics of this router.
   void add_statistics(v1::RouterDescription& description) const;
   void set_resident_bytes(std::uint64_t bytes) { resident_bytes_ = bytes; }
@@ -55,6 +58,8 @@ class ClusterReport {
   void add_nodes(v1::ClusterStatusOk& status) const;
   void add_versions(v1::ClusterStatusOk& status) const;
   void add_shards(v1::ClusterStatusOk& status) const;
+  bool is_catalog_nearly_full() const;
+  void add_largest_queues(v1::ClusterStatusOk& status) const;
   void describe_lost_catalog(v1::ClusterStatusOk& status) const;
 
   const std::string router_id_;
@@ -73,7 +78,7 @@ class ClusterReport {
   const CatalogLeaderTracker& catalog_leader_;
   NodeTable& nodes_;
   const PublishPath& publish_;
-  const SessionTable& sessions_;
+  SessionTable& sessions_;
   const LoopTime& time_;
   const TimePoint started_ = time_.now;
 };

@@ -45,7 +45,7 @@ void ClusterRequests::collect_reports(std::function<void(const Reports&)> done) 
 
 void ClusterRequests::cluster_status(const RequestContext& context) {
   v1::Reply reply;
-  *reply.mutable_cluster_status_ok() = cluster_.report();
+  *reply.mutable_cluster_status_ok() = cluster_.report_for(context.session());
   context.reply(std::move(reply));
 }
 
@@ -53,7 +53,7 @@ void ClusterRequests::shard_status(const RequestContext& context) {
   collect_reports([this, context](const Reports& reports) {
     v1::Reply reply;
     v1::ClusterStatusOk& status = *reply.mutable_cluster_status_ok();
-    status = cluster_.report();
+    status = cluster_.report_for(context.session());
     for (const auto& [node, of_node] : reports) {
       for (const v1::ShardReport& report : of_node.shards()) {
         if (report.shard() >= status.shard_count()) continue;

@@ -58,6 +58,10 @@ void SessionRequests::list_sessions(const RequestContext& context, const v1::Req
         end = std::min(end, sessions.rbegin()->id());
       for (v1::SessionDescription& session : sessions)
         (*page.add_sessions() = std::move(session)).set_router(router);
+      const v1::ListSessionsOk& own = reply.list_sessions_ok();
+      if (own.has_refusal() &&
+          (!page.has_refusal() || own.refusal().age_ms() < page.refusal().age_ms()))
+        *page.mutable_refusal() = own.refusal();
     }
     page.set_more(merge_page(*page.mutable_sessions(), end, limit));
     context.reply(std::move(result));
@@ -157,7 +161,8 @@ void SessionRequests::list_exchange_rates(const RequestContext& context,
 
 void SessionRequests::cluster_status(const RequestContext& context, const v1::Request& request) {
   peers_.gather(context, request, [this, context](RouterPeers::Replies& replies, v1::Reply result) {
-    v1::ClusterStatusOk& status = *result.mutable_cluster_status_ok() = report_.report();
+    v1::ClusterStatusOk& status = *result.mutable_cluster_status_ok() =
+        report_.report_for(context.session());
     for (v1::RouterDescription& router : *status.mutable_routers()) {
       for (const v1::RouterDescription& statistics :
            replies[router.id()].cluster_status_ok().routers()) {

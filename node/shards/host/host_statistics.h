@@ -19,7 +19,10 @@ struct QueueStatistics {
   std::uint64_t max_lag = 0;  // see v1::StreamDescription
   std::uint64_t body_bytes = 0;
   std::uint64_t disk_bytes = 0;
+  std::uint64_t wal_bytes = 0;  // see v1::QueueDescription
   std::uint64_t head_age_ms = 0;
+  /// Like `head_age_ms`, but a stream counts only the messages that a consumer has yet to read.
+  std::uint64_t backlog_age_ms = 0;
   std::uint64_t published = 0;
   std::uint64_t delivered = 0;
   std::uint64_t acked = 0;
@@ -29,12 +32,14 @@ struct QueueStatistics {
   /// Adds another partition of the same queue.
   QueueStatistics& operator+=(const QueueStatistics& other) {
     using Self = QueueStatistics;
-    for (const auto count : {&Self::ready, &Self::unacked, &Self::delayed, &Self::dead_lettering,
-                             &Self::consumers, &Self::paused, &Self::max_lag, &Self::body_bytes,
-                             &Self::disk_bytes, &Self::published, &Self::delivered, &Self::acked}) {
+    for (const auto count :
+         {&Self::ready, &Self::unacked, &Self::delayed, &Self::dead_lettering, &Self::consumers,
+          &Self::paused, &Self::max_lag, &Self::body_bytes, &Self::disk_bytes, &Self::wal_bytes,
+          &Self::published, &Self::delivered, &Self::acked}) {
       this->*count += other.*count;
     }
     head_age_ms = std::max(head_age_ms, other.head_age_ms);
+    backlog_age_ms = std::max(backlog_age_ms, other.backlog_age_ms);
     discards += other.discards;
     return *this;
   }

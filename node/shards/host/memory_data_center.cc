@@ -23,6 +23,7 @@
 #include "node/shards/delivery/subscriptions.h"
 #include "node/shards/host/host_statistics.h"
 #include "node/shards/host/key_census.h"
+#include "node/shards/host/key_prefix_scan.h"
 #include "node/shards/host/last_value_indexer.h"
 #include "node/shards/host/manual_collection.h"
 #include "node/shards/host/queue_browse.h"
@@ -99,6 +100,7 @@ struct DiskBackedParts {
         browse(damage, queues, key_browse, output, clock),
         census(disk, damage, queues, shards, subscriptions, clock),
         indexer(disk, damage, queues, shards, clock, log),
+        key_prefixes(queues, memory.shares(), clock),
         collection(disk, queues, shards, checkpointer),
         requests({"", options.free_disk_limit, options.backup_bytes_per_second,
                   options.backup_directory},
@@ -137,6 +139,7 @@ struct DiskBackedParts {
   QueueBrowse browse;
   KeyCensus census;
   LastValueIndexer indexer;
+  KeyPrefixScan key_prefixes;
   ManualCollection collection;
   QueueRequests requests;
   Delivery delivery;
@@ -635,6 +638,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   open.gets.on_tick();
   open.census.on_tick();
   open.indexer.on_tick();
+  open.key_prefixes.on_tick();
   open.length.on_tick(now);
   open.read_ahead.on_tick();
   open.streams.on_tick();
@@ -753,6 +757,9 @@ v1::NodeState MemoryDataCenter::state() const {
   state.set_quarantined(disk.quarantined);
   state.set_queues(parts.queues.size());
   state.set_vhosts_out_of_keys(parts.queues.count_out_of_keys(parts.memory.shares()));
+  for (const v1::KeyPrefix& prefix : parts.with_disk->key_prefixes.largest())
+    *state.add_largest_key_prefixes() = prefix;
+  state.set_has_little_memory(parts.memory.metadata_nearly_high());
   for (const auto& [id, shard] : parts.with_disk->shards.all()) {
     state.set_cluster_time(
         std::max(state.cluster_time(), shard->state.producers().newest_fence_epoch()));

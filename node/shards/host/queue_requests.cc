@@ -117,6 +117,17 @@ std::uint64_t max_lag(const Queue& queue) {
   return end.value - std::max(slowest, std::min(queue.messages.cursor(), end)).value;
 }
 
+/// Returns the age of the message that a stream's slowest consumer reads next, or 0 if `lag` is 0.
+/// See Queue::head_age_ms() for the times.
+std::uint64_t lag_age_ms(const Queue& stream, std::uint64_t lag, std::int64_t unknown_arrival_ms,
+                         std::int64_t now_ms) {
+  if (lag == 0) return 0;
+  const MessageWindow& window = stream.messages.window();
+  const std::int64_t arrival_ms =
+      window.arrival_ms(Sequence{window.end().value - lag}).value_or(unknown_arrival_ms);
+  return static_cast<std::uint64_t>(std::max<std::int64_t>(0, now_ms - arrival_ms));
+}
+
 /// Sets `stream.readers` to one page of stored positions, whose names follow `after`.
 void list_readers(const Queue& queue, const std::string& after, v1::StreamDescription& stream) {
   constexpr std::size_t kMaxListedReaders = 100;
@@ -563,11 +574,16 @@ QueueStatistics QueueRequests::statistics(const Queue& queue) const {
                       .delivered = queue.traffic->total(Flow::kDelivered),
                       .acked = queue.traffic->total(Flow::kAcked),
                       .discards = *queue.discards};
-  sum.head_age_ms = queue.head_age_ms(disk_, shards_.of(queue).serving_since_ms, clock_.wall_ms);
+  const std::int64_t since_ms = shards_.of(queue).serving_since_ms;
+  sum.head_age_ms = queue.head_age_ms(disk_, since_ms, clock_.wall_ms);
+  sum.backlog_age_ms = queue.settings.kind.is_stream()
+                           ? lag_age_ms(queue, sum.max_lag, since_ms, clock_.wall_ms)
+                           : sum.head_age_ms;
   const auto add_sizes = [&](const Lane& lane) {
     const storage::StoredQueue stored = disk_.stored(lane.messages.id());
     sum.body_bytes += stored.body_bytes + lane.messages.window().unstored_bytes();
     sum.disk_bytes += stored.disk_bytes;
+    if (queue.messages.durable()) sum.wal_bytes += lane.messages.window().unstored_bytes();
   };
   queue.each_lane(add_sizes);
   if (queue.delay_lane != nullptr) add_sizes(*queue.delay_lane);
@@ -601,6 +617,7 @@ void QueueRequests::describe(const Queue& queue, v1::QueueDescription& descripti
   description.set_dead_lettering(sum.dead_lettering);
   description.set_bytes(sum.body_bytes);
   description.set_disk_bytes(sum.disk_bytes);
+  description.set_wal_bytes(sum.wal_bytes);
   description.set_head_age_ms(sum.head_age_ms);
   description.set_head_timestamp_ms(queue.head_timestamp_ms(disk_));
   description.set_ready_bytes(queue.ready_bytes());

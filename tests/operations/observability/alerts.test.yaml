@@ -530,6 +530,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_router_cluster_alarms{member="r1", alarm="catalog_full"}', values: 0 1x5}
+    alert_rule_test:
+      - {alertname: SegueCatalogFull, eval_time: 3m}
+      - alertname: SegueCatalogFull
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The catalog has little room for more queues and bindings.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguecatalogfull
+
+  - interval: 1m
+    input_series:
       - {series: 'segue_router_cluster_alarms{member="r1", alarm="keys_full"}', values: 0 1x5}
     alert_rule_test:
       - {alertname: SegueKeysFull, eval_time: 3m}
