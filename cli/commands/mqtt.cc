@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <future>
 #include <string>
 #include <vector>
 
@@ -114,6 +115,14 @@ class MqttClientCommand : public ClientsCommand {
   virtual int run_for(Console& console, client::Connection& connection,
                       const MqttClient& client) = 0;
 
+  int report_missing(Console& console) const {
+    return fail(console,
+                fmt::format("virtual host {} has no connection or session of MQTT client {}; check "
+                            "--vhost, and search the routers' logs for the id",
+                            in_quotes(session_options_.home()), in_quotes(id_)),
+                kExitRefused);
+  }
+
   std::string id_;
 
  private:
@@ -127,12 +136,7 @@ class MqttClientCommand : public ClientsCommand {
     const int code =
         list(console, connection, "find MQTT client " + in_quotes(id_), fetch, [] { return ""; });
     if (client) return std::max(code, run_for(console, connection, *client));
-    if (code != kExitOk) return code;
-    return fail(console,
-                fmt::format("virtual host {} has no connection or session of MQTT client {}; check "
-                            "--vhost, and search the routers' logs for the id",
-                            in_quotes(session_options_.home()), in_quotes(id_)),
-                kExitRefused);
+    return code != kExitOk ? code : report_missing(console);
   }
 };
 
@@ -160,8 +164,10 @@ class MqttShow final : public MqttClientCommand {
       table.add({"keep alive", seconds == 0 ? "none" : fmt::format("{} s", seconds)});
       table.add({"will", will_text(link->mqtt())});
     }
-    table.add({"expiry", expiry_text(client)});
-    table.add({"backlog", backlog_text(client)});
+    if (client.has_session()) {
+      table.add({"expiry", expiry_text(client)});
+      table.add({"backlog", backlog_text(client)});
+    }
     for (const v1::MqttSubscription& subscription : client.subscriptions)
       table.add({"subscription", subscription_text(subscription)});
     if (client.subscription_count() > client.subscriptions.size())
@@ -180,6 +186,7 @@ class MqttDelete final : public MqttClientCommand {
   }
 
   int run_for(Console& console, client::Connection& connection, const MqttClient& client) override {
+    if (!client.has_session()) return report_missing(console);
     if (!yes_) {
       console.note(fmt::format("segue: this deletes the session of {} with {} and {} messages",
                                in_quotes(id_), counted(client.subscription_count(), "subscription"),
@@ -269,32 +276,83 @@ class MqttRetained final : public SessionCommand {
 class MqttRemoveRetained final : public SessionCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
-    return is_valid_topic(topic_) ? Status() : usage_error("name one topic, without wildcards");
+    const Status valid = check_topic_filter(filter_);
+    return valid ? valid : usage_error(valid.message());
   }
 
  protected:
   void declare_options(OptionTable& options) override {
-    options.positional(topic_, {"TOPIC", "the topic"});
+    options.positional(filter_, {"FILTER", "a topic or a topic filter"});
+    options.flag(yes_, {"yes", 'y', "", "do not ask for confirmation if FILTER has a wildcard"});
     declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const std::string action = "remove the retained message of " + in_quotes(topic_);
-    const client::Result<v1::Reply> found = call(connection.admin(), browse_retained(topic_));
-    if (!found && found.error().code != client::ErrorCode::kNotFound)
-      return report(console, action, found.error());
-    const bool is_absent = !found || found->browse_ok().positions().empty();
-    if (!is_absent) {
-      const auto removed = call(connection.admin(), remove_retained(found->browse_ok()));
-      if (!removed) return report(console, action, removed.error());
+    const std::string action = "remove the retained messages of " + in_quotes(filter_);
+    if (has_wildcard(filter_) && !yes_) {
+      const client::Result<std::uint64_t> found = scan(connection.admin(), Pass::kCount);
+      if (!found) return report(console, action, found.error());
+      if (*found == 0) return print_count(console, 0);
+      console.note(fmt::format("segue: this removes {} that match {}",
+                               counted(*found, "retained message"), in_quotes(filter_)));
+      if (!console.confirm("remove them")) return kExitRefused;
     }
-    print_outcome(console, json_, json_ ? "topic" : "retained message", topic_,
-                  is_absent ? "absent" : "deleted");
-    return kExitOk;
+    const client::Result<std::uint64_t> removed = scan(connection.admin(), Pass::kRemove);
+    if (!removed) return report(console, action, removed.error());
+    return print_count(console, *removed);
   }
 
  private:
-  std::string topic_;
+  enum class Pass { kCount, kRemove };
+
+  /// Returns the number of messages that match, or that were removed.
+  client::Result<std::uint64_t> scan(client::Admin& admin, Pass pass) const {
+    std::uint64_t count = 0;
+    std::string after;
+    for (bool more = true; more;) {
+      const client::Result<v1::Reply> reply = call(admin, browse_retained(filter_, after));
+      // The queue does not exist until the first message is retained.
+      if (!reply && reply.error().code == client::ErrorCode::kNotFound) break;
+      if (!reply) return reply.error();
+      const v1::BrowseOk& page = reply->browse_ok();
+      more = page.more();
+      after = page.through_key();
+      if (pass == Pass::kCount) {
+        count += retained_positions(page, filter_).size();
+        continue;
+      }
+      // The removals of a page are in flight together, so that they share their syncs.
+      std::vector<std::future<client::Result<v1::Reply>>> removals;
+      for (const std::uint64_t position : retained_positions(page, filter_))
+        removals.push_back(call_async(admin, remove_retained(page, position)));
+      for (auto& removal : removals) {
+        const client::Result<v1::Reply> removed = removal.get();
+        if (removed) ++count;
+        // Of many topics, some may get a newer message meanwhile, which stays.
+        if (!removed &&
+            (removed.error().code != client::ErrorCode::kNotFound || !has_wildcard(filter_)))
+          return removed.error();
+      }
+    }
+    return count;
+  }
+
+  int print_count(Console& console, std::uint64_t removed) const {
+    const char* const outcome = removed == 0 ? "absent" : "deleted";
+    if (json_) {
+      JsonWriter json;
+      json.begin_object().field("topic", filter_).field("outcome", outcome);
+      console.write(json.field("removed", removed).end_object().take() + "\n");
+    } else if (has_wildcard(filter_)) {
+      console.write(fmt::format("removed {}\n", counted(removed, "retained message")));
+    } else {
+      print_outcome(console, /*json=*/false, "retained message", filter_, outcome);
+    }
+    return kExitOk;
+  }
+
+  std::string filter_;
+  bool yes_ = false;
 };
 
 }  // namespace
@@ -309,7 +367,8 @@ std::vector<CommandEntry> mqtt_commands() {
        "  segue mqtt list pump- --json\n",
        make_command<MqttList>},
       {"mqtt show", "show an MQTT client's session, and why it receives nothing",
-       "Shows the connection, the will, the expiry, the backlog and up to 1,000 subscriptions. See "
+       "Shows the connection, the will, the expiry, the backlog and up to 1,000 subscriptions. For "
+       "an offline client, it also shows why a router has last refused it. See "
        "docs/how-to/connect-mqtt-clients.md.\n\n"
        "Example:\n  segue mqtt show pump-7\n",
        make_command<MqttShow>},
@@ -325,9 +384,12 @@ std::vector<CommandEntry> mqtt_commands() {
        "  segue mqtt retained 'plant/+/status'\n"
        "  segue mqtt retained --count 0 --json\n",
        make_command<MqttRetained>},
-      {"mqtt remove-retained", "remove the retained message of a topic",
-       "Requires an administrator. Current subscribers are not notified.\n\n"
-       "Example:\n  segue mqtt remove-retained plant/pump-7/status\n",
+      {"mqtt remove-retained", "remove the retained messages of a topic or a filter",
+       "Requires an administrator. For a filter with a wildcard, it first prints the number of "
+       "messages and asks for confirmation. Current subscribers are not notified.\n\n"
+       "Examples:\n"
+       "  segue mqtt remove-retained plant/pump-7/status\n"
+       "  segue mqtt remove-retained 'plant/pump-7/#'\n",
        make_command<MqttRemoveRetained>},
   };
 }

@@ -61,12 +61,27 @@ Status add_stored_subscriptions(RequestSender& session, MqttClient& client) {
   return {};
 }
 
+Status add_refusal(RequestSender& session, MqttClient& client) {
+  v1::Request request;
+  request.mutable_list_sessions()->set_mqtt_client(client.id);
+  request.mutable_list_sessions()->set_all_routers(true);
+  SEGUE_ASSIGN_OR_RETURN(reply, session.request(request));
+  if (reply.list_sessions_ok().has_refusal()) client.refusal = reply.list_sessions_ok().refusal();
+  return {};
+}
+
+std::string refusal_text(const v1::MqttRefusal& refusal) {
+  return fmt::format("A router refused or closed its connection from {} {} ago: {}.",
+                     refusal.address(), human_duration(refusal.age_ms()), refusal.reason());
+}
+
 std::string offline_text(const MqttClient& client) {
   std::string text = fmt::format("The client is offline, and its session holds {}.",
                                  counted(client.backlog().value_or(0), "message"));
   if (client.queue->has_expires_in_ms())
     text +=
         fmt::format(" The session expires in {}.", human_duration(client.queue->expires_in_ms()));
+  if (client.refusal) return text + " " + refusal_text(*client.refusal);
   return text + " If it is trying to connect, search the routers' logs for its id.";
 }
 
@@ -158,9 +173,9 @@ Result<std::optional<MqttClient>> find_mqtt_client(RequestSender& session, const
     client.subscriptions.assign(current.begin(), current.end());
   } else if (client.queue) {
     SEGUE_RETURN_IF_ERROR(add_stored_subscriptions(session, client));
-  } else {
-    return std::optional<MqttClient>();
   }
+  if (!client.is_connected()) SEGUE_RETURN_IF_ERROR(add_refusal(session, client));
+  if (!client.has_session() && !client.refusal) return std::optional<MqttClient>();
   return std::optional(std::move(client));
 }
 
@@ -181,6 +196,8 @@ MqttDiagnosis diagnose_mqtt_client(const MqttClient& client) {
     return {"unavailable", fmt::format("Node {}, which stores the session, does not answer.",
                                        printable(client.queue->node()))};
   }
+  if (!client.has_session())
+    return {"offline", "The client has no session. " + refusal_text(*client.refusal)};
   if (!client.is_connected()) return {"offline", offline_text(client)};
   const v1::MqttConnection state =
       client.connection ? client.connection->mqtt() : v1::MqttConnection();
@@ -232,12 +249,28 @@ v1::Request browse_retained(const std::string& filter, const std::string& after_
   return request;
 }
 
-v1::Request remove_retained(const v1::BrowseOk& page) {
+std::vector<std::uint64_t> retained_positions(const v1::BrowseOk& page, const std::string& filter) {
+  const v1::MessageBatch& batch = page.batch();
+  std::vector<std::uint64_t> matching;
+  int index = 0;
+  for (const v1::Range& range : page.positions()) {
+    for (std::uint64_t position = range.first(); position <= range.last(); ++position, ++index) {
+      const auto number = batch.header_index().empty() ? 0 : batch.header_index().at(index);
+      const v1::MessageHeader& header = batch.headers().at(static_cast<int>(number));
+      const std::string topic =
+          topic_of_message(header.routing_key(), header.properties().mqtt().topic());
+      if (filter_matches(filter, topic)) matching.push_back(position);
+    }
+  }
+  return matching;
+}
+
+v1::Request remove_retained(const v1::BrowseOk& page, std::uint64_t position) {
   v1::Request request;
   v1::RemoveMessage& removal = *request.mutable_remove_message();
   removal.set_queue(kMqttRetainedQueue);
   removal.set_lane(page.lane());
-  removal.set_position(page.positions(0).first());
+  removal.set_position(position);
   removal.set_generation(page.generation());
   return request;
 }

@@ -13,7 +13,7 @@
 
 namespace segue {
 
-/// A client id that has a session, a connection, or both.
+/// A client id that has a session or a connection, or that a router has refused.
 struct MqttClient {
   std::string id;
   /// The session's queue. Unset for a clean session that has not subscribed yet.
@@ -21,7 +21,10 @@ struct MqttClient {
   std::optional<v1::SessionDescription> connection = {};
   /// Filled only by find_mqtt_client(), with at most 1,000.
   std::vector<v1::MqttSubscription> subscriptions = {};
+  /// Set only by find_mqtt_client(), and only for a client that is not connected.
+  std::optional<v1::MqttRefusal> refusal = {};
 
+  bool has_session() const { return queue || connection; }
   /// Also true if only the queue's consumer shows a connection, which the user may not see.
   bool is_connected() const { return connection || (queue && queue->consumers() > 0); }
   /// Returns how long the session outlasts a connection, or nullopt if it never expires.
@@ -46,7 +49,8 @@ Status each_mqtt_client(RequestSender& session, std::span<const MqttClientName> 
                         const Visit<MqttClient>& visit);
 /// Returns the client with all details, or nullopt if there is none.
 Result<std::optional<MqttClient>> find_mqtt_client(RequestSender& session, const std::string& id);
-/// Returns the request that deletes the client's session and closes its connection.
+/// Returns the request that deletes the client's session and closes its connection. Requires
+/// MqttClient::has_session().
 v1::Request deletion_request(const MqttClient& client);
 
 struct MqttDiagnosis {
@@ -59,9 +63,10 @@ MqttDiagnosis diagnose_mqtt_client(const MqttClient& client);
 /// Returns the request for one page of the retained messages that may match a valid filter. The
 /// page can also hold `$` topics, which filter_matches() excludes.
 v1::Request browse_retained(const std::string& filter, const std::string& after_key = {});
-/// Returns the request that removes the first message of a page from browse_retained(). Requires
-/// that there is one.
-v1::Request remove_retained(const v1::BrowseOk& page);
+/// Returns the positions of the messages on such a page whose topics match the filter.
+std::vector<std::uint64_t> retained_positions(const v1::BrowseOk& page, const std::string& filter);
+/// Returns the request that removes the message at one of those positions.
+v1::Request remove_retained(const v1::BrowseOk& page, std::uint64_t position);
 
 /// Returns the request that explains where a topic goes, or what overlaps a topic filter.
 v1::Request explain_topic(const std::string& filter);

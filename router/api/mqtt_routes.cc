@@ -47,6 +47,7 @@ Reply get_mqtt_client(Call& call) {
 
 Reply delete_mqtt_session(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(client, client_in_path(call));
+  if (!client.has_session()) return no_such_object("MQTT client", client.id);
   return change(call, deletion_request(client));
 }
 
@@ -100,7 +101,7 @@ Reply delete_retained(Call& call) {
   std::string bodies;
   SEGUE_ASSIGN_OR_RETURN(page, read_retained(call, topic, "", bodies));
   if (page.positions().empty()) return no_such_object("retained message", topic);
-  return change(call, remove_retained(page));
+  return change(call, remove_retained(page, page.positions(0).first()));
 }
 
 Reply explain_topic_route(Call& call) {
