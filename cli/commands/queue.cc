@@ -223,7 +223,7 @@ class QueueList final : public ListCommand {
       add_row({queue.name(), count(queue.ready()), count(queue.unacked()), count(queue.delayed()),
                count(queue.dead_lettering()), count(queue.consumers()),
                queue.available() ? human_bytes(queue.bytes()) : "?",
-               queue.available() ? human_bytes(queue.disk_bytes()) : "?",
+               queue.available() ? human_bytes(bytes_on_disk(queue)) : "?",
                std::to_string(queue.shard()), queue.node(), kind_of(queue), policies_of(queue)});
     }
   }
@@ -272,7 +272,7 @@ class QueueShow final : public SessionCommand {
       table.add({"dead-lettering", grouped(queue.dead_lettering())});
       table.add({"consumers", grouped(queue.consumers())});
       table.add({"bodies", human_bytes(queue.bytes())});
-      table.add({"disk", human_bytes(queue.disk_bytes())});
+      table.add({"disk", human_bytes(bytes_on_disk(queue))});
       table.add({"memory", human_bytes(queue.memory_bytes())});
       table.add({"enqueued", grouped(queue.enqueued_total())});
       table.add({"delivered", grouped(queue.delivered_total())});

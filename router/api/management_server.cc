@@ -9,6 +9,7 @@
 #include "common/base/checksum.h"
 #include "common/config/config_values.h"
 #include "common/config/listeners.h"
+#include "common/json/objects/object_json.h"
 #include "common/process/descriptor_limit.h"
 #include "common/sockets/connection_guard.h"
 #include "router/api/embedded_files.h"
@@ -178,6 +179,9 @@ void ManagementServer::handle(http::Request request, const http::Respond& respon
   // The console needs these settings before the login.
   if (path.size() == 2 && path[1] == "auth" && request.method == "GET")
     return respond({200, login_settings_});
+  // As in RabbitMQ, this needs no login. The AMQP handshake reveals as much.
+  if (path.size() == 2 && path[1] == "version" && request.method == "GET")
+    return respond({200, fmt::format("\"{}\"", kRabbitMqVersion)});
   // GET is refused too, because it can be expensive, and the aliveness test declares a queue.
   if (is_cross_origin(request)) {
     return respond(http::error_response(403, "pages of other origins may not use this API"));

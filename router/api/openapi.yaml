@@ -42,6 +42,12 @@ paths:
       security: []
       responses:
         "200": {$ref: "#/components/responses/Table"}
+  /version:
+    get:
+      summary: Get the version of RabbitMQ whose API Segue implements
+      security: []
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: string}}}}
   /whoami:
     get:
       summary: Get the logged-in user
@@ -93,6 +99,24 @@ paths:
   /health/checks/is-in-service:
     get:
       summary: Check that the router has the catalog and is not stopping
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/metadata-store/initialized:
+    get:
+      summary: The same as /health/checks/is-in-service
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/metadata-store/initialized/with-data:
+    get:
+      summary: The same as /health/checks/is-in-service
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /healthchecks/node:
+    get:
+      summary: The same as /health/checks/is-in-service
       responses:
         "200": {$ref: "#/components/responses/Health"}
         default: {$ref: "#/components/responses/Error"}
@@ -1776,7 +1800,7 @@ components:
         resource:
           enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, router_cut_off,
                  shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside, resize_blocked, certificate,
-                 keys_full]
+                 keys_full, catalog_full]
     Overview:
       type: object
       properties:
@@ -1956,7 +1980,7 @@ components:
               description: The stored offsets of the first 100 named readers.
               additionalProperties: {type: integer}
         message_bytes_ready: {type: integer}
-        disk_bytes: {type: integer}
+        disk_bytes: {type: integer, description: "The segment files, plus the bodies that are only in the WAL."}
         memory: {type: integer}
         head_age_ms: {type: integer, description: "How long the next ready message has waited."}
         enqueued_total: {type: integer, description: "Since the node's start, including the messages that it recovered."}

@@ -43,7 +43,7 @@ std::optional<double> numeric_field(const Queue& queue, std::string_view field) 
   if (field == "messages_ready") return queue.ready();
   if (field == "messages_unacknowledged") return queue.unacked();
   if (field == "message_bytes") return queue.bytes();
-  if (field == "disk_bytes") return queue.disk_bytes();
+  if (field == "disk_bytes") return bytes_on_disk(queue);
   if (field == "memory") return queue.memory_bytes();
   if (field == "head_age_ms") return queue.head_age_ms();
   if (field == "message_stats.publish_details.rate") return queue.traffic().publish_rate();

@@ -2,7 +2,7 @@
 
 import {h} from './dom.js';
 import {count, plural} from './format.js';
-import {number, table, text, vhostColumn} from './table.js';
+import {minor, number, table, text, vhostColumn} from './table.js';
 import {badge, queueLink} from './widgets.js';
 
 export const CAUSES = {
@@ -29,8 +29,8 @@ export const causeBadge = (queue) => badge(CAUSES[queue.cause] ?? queue.cause, '
 export const attentionTable = ({items, total_count: total, unavailable, partial}) => [
   items.length > 0 && table([
     text('Queue', (queue) => queueLink(queue.vhost, queue.name)),
-    vhostColumn(),
-    text('Cause', causeBadge),
+    minor(vhostColumn()),
+    minor(text('Cause', causeBadge)),
     text('Diagnosis', (queue) => queue.text),
     number('Ready', (queue) => count(queue.messages_ready)),
     number('Unacked', (queue) => count(queue.messages_unacknowledged)),

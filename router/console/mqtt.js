@@ -95,7 +95,7 @@ export function mqttClientPage(scope, vhost, id) {
   return () => [
     h('a.back', {href: listPage}, 'MQTT clients'),
     header(id, [`Virtual host ${vhost}`, poll.data && state(poll.data)],
-      poll.data && may('configure', `mqtt-subscription-${id}qos1`) &&
+      (poll.data?.queue || poll.data?.connection) && may('configure', `mqtt-subscription-${id}qos1`) &&
         button('Delete session', deleteSession, 'danger')),
     loaded(poll, (client) => [
       h('div.banner.diagnosis', {class: client.diagnosis.cause === 'none' ? 'info' : 'warn'},
@@ -138,7 +138,11 @@ export function mqttTopicsPage(scope) {
     scope.redraw();
   }
 
-  if (asked.topic) ask(asked);
+  if (asked.topic) {
+    ask(asked);
+  } else if (session.admin && session.vhosts.length > 0) {
+    cards = [retainedCard(answers, asked.vhost ?? session.vhosts[0], '#')];
+  }
   return () => [
     header('MQTT topics', 'The retained messages, the traffic and the routes of a topic.'),
     h('section.card', h('form.inline', {onsubmit},

@@ -6,7 +6,7 @@ import {checkbox, input, openForm, pairs, vhostField} from './dialog.js';
 import {h} from './dom.js';
 import {bytes, count, duration, rate, rateOf} from './format.js';
 import {vhostsWith} from './session.js';
-import {list, number, text, vhostColumn} from './table.js';
+import {list, minor, number, text, vhostColumn} from './table.js';
 import {badge, button, flags, header, loaded, queueLink} from './widgets.js';
 
 /** The queue arguments that a policy can set, without their `x-`. */
@@ -40,8 +40,8 @@ const columns = (findings = []) => [
       .filter(({cause}) => cause !== 'paused').map(causeBadge), // flags() shows a pause
     flags(queue),
   ], 'name'),
-  vhostColumn(undefined, 'vhost'),
-  text('Node', (queue) => queue.node, 'node'),
+  minor(vhostColumn(undefined, 'vhost')),
+  minor(text('Node', (queue) => queue.node, 'node')),
   number('Ready', (queue) => count(queue.messages_ready), 'messages_ready'),
   number('Unacked', (queue) => count(queue.messages_unacknowledged), 'messages_unacknowledged'),
   number('Consumers', (queue) => count(queue.consumers), 'consumers'),

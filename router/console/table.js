@@ -11,8 +11,8 @@ const SEARCH_DELAY_MS = 250;
 const plainHeading = (column) => h('th', {scope: 'col', class: column.kind}, column.title);
 
 /**
- * A column is {title, cell(row), sort, kind}. `sort` is the API's sort key, and `kind` is number
- * or buttons. A column that is false is left out. `key(row)` returns what identifies a row.
+ * A column is {title, cell(row), sort, kind}. `sort` is the API's sort key, and `kind` has its CSS
+ * classes. A column that is false is left out. `key(row)` returns what identifies a row.
  */
 export function table(columns, rows, key, heading = plainHeading) {
   columns = columns.filter(Boolean);
@@ -26,6 +26,9 @@ export const text = (title, cell, sort) => ({title, cell, sort});
 export const number = (title, cell, sort) => ({title, cell, sort, kind: 'number'});
 export const buttons = (cell) =>
   ({title: h('span.unseen', 'Actions'), cell, kind: 'buttons'});
+
+/** Hides a text column on a phone, to leave room for the counts. */
+export const minor = (column) => column && {...column, kind: 'name minor'};
 
 /** The column of a row's virtual host, if there are several. */
 export const vhostColumn = (cell = (row) => row.vhost, sort) =>

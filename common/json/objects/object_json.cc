@@ -143,7 +143,7 @@ std::string queue_json(const v1::QueueDescription& queue, bool queried) {
   json.field("paused", queue.paused()).field("recent_gets", queue.recent_gets());
   if (queue.has_stream()) write_stream(json, queue.stream());
   json.field("messages_delayed", queue.delayed()).field("consumers", queue.consumers());
-  json.field("message_bytes", queue.bytes()).field("disk_bytes", queue.disk_bytes());
+  json.field("message_bytes", queue.bytes()).field("disk_bytes", bytes_on_disk(queue));
   json.field("memory", queue.memory_bytes()).field("head_age_ms", queue.head_age_ms());
   json.field("message_bytes_ready", queue.ready_bytes());
   const auto head_ms = queue.head_timestamp_ms();

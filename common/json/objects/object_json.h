@@ -16,6 +16,11 @@ namespace segue {
 /// The RabbitMQ release whose API this one follows. Tools select features by it.
 inline constexpr const char* kRabbitMqVersion = "4.2.0";
 
+/// Returns the disk space of a queue as it is shown to users, who expect it to include the WAL.
+inline std::uint64_t bytes_on_disk(const v1::QueueDescription& queue) {
+  return queue.disk_bytes() + queue.wal_bytes();
+}
+
 /// Writes the member `vhost`, unless `vhost` is empty, as it is in the export of one virtual host.
 inline JsonWriter& write_vhost(JsonWriter& json, const std::string& vhost) {
   return vhost.empty() ? json : json.field("vhost", vhost);

@@ -100,6 +100,9 @@ def test_health_checks_report_true_results(make_cluster, tmp_path):
     check(passing=f"virtual-hosts ready-to-serve-clients port-listener/{port} protocol-listener/amqp091,amqps "
                   "certificate-expiration/1/weeks node-is-quorum-critical",
           failing="port-listener/1 protocol-listener/amqp,mqtt certificate-expiration/2/months")
+    for path in "healthchecks/node", "health/checks/metadata-store/initialized":
+        assert cluster.get(path) == {"status": "ok"}
+    assert cluster.get("version") == cluster.get("overview")["rabbitmq_version"]
     connection = Connection(cluster.address(listener="amqp"))
     cluster.kill("n2")
     eventually(lambda: not cluster.get("nodes/rabbit@n2")["running"])

@@ -1,5 +1,6 @@
 """The web console, in headless Chromium against a real cluster."""
 
+import contextlib
 import json
 import re
 import signal
@@ -351,10 +352,31 @@ def test_a_queue_chart_marks_only_its_own_events(cluster, console):
     assert "another" not in console.find(".marks", "purged queue q").get_attribute("textContent")
 
 
-def test_the_menu_is_folded_on_a_phone(console):
+@contextlib.contextmanager
+def on_a_phone(console):
     console.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride",
                                    {"width": 390, "height": 844, "deviceScaleFactor": 1, "mobile": True})
     try:
+        yield
+    finally:
+        console.driver.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+
+
+def test_a_long_name_leaves_the_counts_on_the_screen_of_a_phone(cluster, console):
+    name = "orders.eu-central.fulfilment.priority.dead-letters.v2" * 2
+    declare(cluster, name)
+    publish(cluster, name, ["x" * 1000] * 1182)
+    with on_a_phone(console):
+        console.open("queues")
+        console.find("tbody td.number", "1,182")
+        unacked = console.find("th", "Unacked").rect
+        assert unacked["x"] + unacked["width"] <= 390
+        console.open("queues", "/", name)
+        assert "MiB on disk" in console.find(".tiles", "on disk").text
+
+
+def test_the_menu_is_folded_on_a_phone(console):
+    with on_a_phone(console):
         console.open()
         assert console.find("main .card") and console.find("main").rect["y"] < 60
         console.click("Menu")
@@ -362,8 +384,6 @@ def test_the_menu_is_folded_on_a_phone(console):
         console.click("Queues", console.find("nav"))
         console.find("h1", "Queues")
         console.gone("nav a")
-    finally:
-        console.driver.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
     console.find("nav a")
     assert not console.query("button", "Menu")
 

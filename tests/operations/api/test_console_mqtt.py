@@ -119,6 +119,8 @@ def test_retained_messages_are_paged_and_removed(broker, console):
     with broker.connect() as client:
         for topic in *topics, f"other/{HOSTILE}":
             client.publish(topic, HOSTILE, qos=1, retain=True)
+    console.open("mqtt-topics", query=f"?vhost={broker.vhost}")
+    console.find(".message .key", "plant/00/v1.2")
     console.open("queues", broker.vhost, "amq.mqtt.retained")
     console.find(".page-header button", "Purge")
     assert not {"Redrive", "Pause"} & set(console.texts("button"))

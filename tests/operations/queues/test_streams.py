@@ -10,6 +10,7 @@ from pika import spec
 
 from amqp_client import Closed
 from cluster import eventually
+from monitoring import Scrape
 from queue_helpers import (FAULTS, bodies, cluster_for, interrupt, open_channel, pending, publish, refusal,
                            set_policy, status, take)
 
@@ -271,3 +272,18 @@ def test_unsupported_uses_are_refused(cluster):
     with pytest.raises(Closed, match="406.*prefetch"):
         open_channel(cluster).consume("s")
     assert [queue["name"] for queue in cluster.get("queues")] == ["q", "s"]
+
+
+def test_the_message_age_counts_only_what_a_consumer_has_yet_to_read(cluster):
+    def age():
+        return Scrape(cluster)("segue_queue_oldest_message_age_seconds", queue="s")
+
+    declare(cluster)
+    channel = reader(cluster, "first", prefetch=1)
+    publish(cluster, "s", numbered(range(2)))
+    first = channel.receive()
+    eventually(lambda: age() > 0.1)
+    channel.ack(first.method.delivery_tag)
+    channel.receive()
+    eventually(lambda: age() == 0)
+    assert status(cluster, "s")["head_age_ms"] > 100
