@@ -219,8 +219,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
 
   v1::Reply answer(const v1::RouterQuery& query) {
     if (query.request().has_trace()) return traces.answer(query.request().trace());
-    if (query.claims().empty() && query.released().empty()) return local_clients.answer(query);
-    v1::Reply reply;
+    const bool is_announcement = !query.claims().empty() || !query.released().empty();
+    v1::Reply reply = is_announcement ? v1::Reply() : local_clients.answer(query);
     for (const auto& [name, protocol] : wire.protocols()) protocol->on_router_query(query, reply);
     return reply;
   }

@@ -19,6 +19,24 @@ v1::Error make_error(const Status& status, std::string_view entity) {
   return error;
 }
 
+bool is_retryable(Code code, const Cause& cause) {
+  switch (cause.reason()) {
+    case Cause::ROUTER_SHUTDOWN:
+    case Cause::QUEUE_RESTARTED:
+    case Cause::CONNECTION_LIMIT:
+      return true;
+    case Cause::CONSUMER_LIMIT:
+      return false;
+    default:
+      return is_temporary(code) || code == Code::kResourceError;
+  }
+}
+
+bool is_retryable(const Status& error) {
+  const Cause* const cause = error.cause();
+  return is_retryable(error.code(), cause != nullptr ? *cause : Cause::default_instance());
+}
+
 Status no_such_object(std::string_view kind, std::string_view name) {
   const std::string object = std::string(kind) + " " + quoted_name(name);
   return with_cause(Status(Code::kNotFound, "no " + object), Cause::NO_SUCH_OBJECT, {object});

@@ -28,6 +28,14 @@ inline bool is_temporary(Code code) {
          code == Code::kTimeout || code == Code::kShardBlocked;
 }
 
+/// Returns true if the cause of an error can pass without a change to the client, such as a
+/// restart, an outage or a lack of space.
+///
+/// A connection that fails for such a cause must end in a way that its client retries. Many MQTT
+/// and STOMP clients stop for good after any error, so those protocols only close the socket.
+bool is_retryable(Code code, const Cause& cause);
+bool is_retryable(const Status& error);
+
 /// Returns NOT_FOUND for an object of a `kind` such as "queue".
 Status no_such_object(std::string_view kind, std::string_view name);
 

@@ -42,7 +42,8 @@ SessionCore::SessionCore(Options options, const Paths& paths, CatalogView& catal
 
 Status SessionCore::check_accepting() const {
   if (!draining_) return {};
-  return Status(Code::kConnectionForced, "this router is stopping; use another");
+  return with_cause(Status(Code::kConnectionForced, "this router is stopping; use another"),
+                    Cause::ROUTER_SHUTDOWN);
 }
 
 Session& SessionCore::create(Session::Identity identity, bool observes_window,
@@ -158,10 +159,11 @@ Status SessionCore::check_session_limits(const Principal& principal) const {
   const v1::UserDefinition* const account = Rights(catalog_.state().users(), principal).account();
   if (account != nullptr && account->has_max_connections() &&
       own.all >= account->max_connections()) {
-    return Status(
+    const Status refusal(
         Code::kNotAllowed,
         fmt::format("connection refused for user {}: user connection limit ({}) is reached",
                     in_quotes(user), account->max_connections()));
+    return with_cause(refusal, Cause::CONNECTION_LIMIT);
   }
   const auto has_share = [&](std::uint64_t count, std::uint64_t limit) {
     return count <

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "common/proto_helpers/error_cause.h"
 #include "common/text/number_format.h"
 
 namespace segue::router {
@@ -13,9 +14,10 @@ Status SessionConsumers::claim(std::uint64_t number, std::size_t max_consumers) 
     return Status(Code::kNotAllowed, "consumer number 0 is reserved for Get requests");
   }
   if (by_number.size() >= max_consumers) {
-    return Status(Code::kResourceError,
-                  fmt::format("the session has {}; the limit is {}",
-                              counted(by_number.size(), "consumer"), max_consumers));
+    const Status refusal(Code::kResourceError,
+                         fmt::format("the session has {}; the limit is {}",
+                                     counted(by_number.size(), "consumer"), max_consumers));
+    return with_cause(refusal, Cause::CONSUMER_LIMIT);
   }
   if (used_numbers.contains(number - 1) || by_number.contains(number)) {
     return Status(Code::kNotAllowed,

@@ -169,7 +169,8 @@ std::string error_text(const Cause& cause, const std::string& text, std::string_
 Status translate_error(const v1::Error& error, std::string_view vhost) {
   const auto code = static_cast<Code>(error.code());
   return Status(code == Code::kContentTooLarge ? Code::kPreconditionFailed : code,
-                error_text(error.cause(), error.text(), vhost));
+                error_text(error.cause(), error.text(), vhost),
+                error.has_cause() ? std::make_shared<Cause>(error.cause()) : nullptr);
 }
 
 }  // namespace segue::router::rabbitmq

@@ -94,7 +94,7 @@ class WireProtocol {
   virtual void on_tick() {}
   /// Runs after the connections' turns. Returns true if it may have used the session core.
   virtual bool end_iteration() { return false; }
-  /// Answers an announcement that another router has sent through RouterPeers.
+  /// Adds to the answer to a query or an announcement from RouterPeers.
   virtual void on_router_query(const v1::RouterQuery& /*query*/, v1::Reply& /*reply*/) {}
   /// Reports that the catalog has marked a virtual host as closing, or has lost one. Must not call
   /// the session core.

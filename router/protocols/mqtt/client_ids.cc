@@ -44,6 +44,14 @@ void ClientIds::release(Holder& holder) {
   wake(key_of(holder));
 }
 
+void ClientIds::on_will_finished(const Client& client) {
+  const Key key(client.vhost, client.id);
+  // A successor cancels the retries of the will. One at another router repeats its claim.
+  for (auto [entry, end] = holders_.equal_range(key); entry != end; ++entry)
+    wills_.on_claim(claim_of(entry->second->client()));
+  wake(key);
+}
+
 void ClientIds::wake(const Key& key) {
   for (auto [entry, end] = holders_.equal_range(key); entry != end; ++entry)
     entry->second->on_id_released();

@@ -60,6 +60,7 @@ class ClientIds {
   static Key key_of(const Holder& holder) { return {holder.client().vhost, holder.client().id}; }
   void displace(const v1::ClientIdClaim& claim);
   bool must_wait(const v1::ClientIdClaim& claim) const;
+  void on_will_finished(const Client& client);
   /// Tells the claims that may wait for it that a connection or a will with this id has finished.
   void wake(const Key& key);
   void announce(v1::ClientIdClaim claim);
@@ -69,7 +70,7 @@ class ClientIds {
                   bool is_missing_replies);
 
   Services& services_;
-  Wills wills_{services_, [this](const Client& client) { wake({client.vhost, client.id}); }};
+  Wills wills_{services_, [this](const Client& client) { on_will_finished(client); }};
   std::multimap<Key, Holder*> holders_;
   std::deque<v1::ClientIdClaim> unannounced_;
   /// The claims that are repeated on the next tick, in case no release is announced for them.

@@ -32,6 +32,13 @@ Outcome taken_over() {
   return {Reason::kSessionTakenOver, "another connection has the same client id"};
 }
 
+/// Returns true if the same CONNECT would be refused again. A quota, the state of the client's
+/// session or a race with another connection may have changed by then.
+bool is_final_refusal(const Outcome& outcome) {
+  return !outcome.is_retryable && !is_temporary(outcome.reason) &&
+         outcome.reason != Reason::kQuotaExceeded && outcome.reason != Reason::kImplementationError;
+}
+
 }  // namespace
 
 Connection::Connection(Services& services, ClientIds& client_ids, const tcp::SocketEvent& opened,
@@ -264,6 +271,7 @@ void Connection::accept(const v1::MqttSessionRecord& record) {
   context_.output.accept(queue_.is_resumed(), accept_properties(context_, terms_));
   context_.socket.flush();  // the packets that follow may hold the output back until a sync
   context_.accepted = true;
+  context_.services.refusals.remove({client().vhost, client().id});
   stage_ = Stage::kOpen;
   set_heartbeats(Duration::zero(), std::chrono::milliseconds(1500 * terms_.keep_alive_seconds));
   publisher_.restore(record);
@@ -296,8 +304,25 @@ Step Connection::read_frame() {
   if (packet) violation = on_packet(*packet, step);
   if (violation) context_.fail(*std::move(violation));
   if (step == Step::kDone) input.consume(packet->size);
+  if (step == Step::kDone && !subscriber_.idle()) join_packets(packet->type);
   last_packet_at_ = context_.services.time.now;
   return step;
+}
+
+void Connection::join_packets(Type type) {
+  InputBuffer& input = context_.socket.input();
+  const Version version = context_.output.version();
+  const std::size_t max_bytes = context_.services.config.limits.max_message_bytes;
+  while (subscriber_.has_room_to_join() && !input.unread().empty()) {
+    std::optional<Packet> packet;
+    Subscribe subscribe;
+    // A malformed packet stays in the input, and is reported after the earlier ones are answered.
+    if (peek_packet(input, version, max_bytes, packet) || !packet || packet->type != type ||
+        parse(*packet, version, subscribe))
+      return;
+    subscriber_.join(std::move(subscribe));
+    input.consume(packet->size);
+  }
 }
 
 Violation Connection::on_packet(const Packet& packet, Step& step) {
@@ -415,8 +440,13 @@ Step Connection::drain() {
 void Connection::write_close(const Status* error) {
   if (record_.holds_output()) context_.output.discard();
   if (error == nullptr || closed_by_client()) return;
-  if (context_.accepted) return context_.output.disconnect(context_.failure_outcome());
-  context_.output.refuse(context_.failure_outcome());
+  const Outcome outcome = context_.failure_outcome();
+  if (context_.accepted && !outcome.is_retryable) return context_.output.disconnect(outcome);
+  if (!context_.accepted && is_final_refusal(outcome)) context_.output.refuse(outcome);
+  // The virtual host is set only after a valid CONNECT.
+  if (client().vhost.empty()) return;
+  context_.services.refusals.add({client().vhost, client().id}, context_.socket.address(),
+                                 outcome.text);
 }
 
 void Connection::clear() {

@@ -59,6 +59,8 @@ class Connection final : public SessionConnection, private ClientIds::Holder {
 
   /// Sets `step` to kRetryLater if the packet must be passed again after the pending request.
   Violation on_packet(const Packet& packet, Step& step);
+  /// Passes on the SUBSCRIBE or UNSUBSCRIBE packets that follow one of the same `type`.
+  void join_packets(Type type);
   Violation on_connect(const Packet& packet);
   Violation on_disconnect(const Ack& packet);
   void on_consumer_cancelled(const v1::ConsumerCancelled& notice);

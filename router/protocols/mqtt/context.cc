@@ -5,13 +5,28 @@
 
 namespace segue::router::mqtt {
 
+std::optional<v1::ThrottleReason> lasting_shortage(const Services& services,
+                                                   const std::string& vhost,
+                                                   const Outcome& refusal) {
+  if (refusal.full == Outcome::Full::kDisk && services.core.has_full_disk(refusal.shard))
+    return v1::THROTTLE_DISK_ALARM;
+  const VhostUsage& usage = services.core.vhost_usage();
+  if (refusal.full == Outcome::Full::kVhost &&
+      (usage.refusal(vhost) != nullptr || !usage.check_copies(vhost, refusal.needed_bytes)))
+    return v1::THROTTLE_VHOST_QUOTA;
+  return std::nullopt;
+}
+
 bool displaces(const v1::ClientIdClaim& claim, const Client& client) {
   return client.fence->epoch() < claim.epoch() &&
          (!claim.has_principal() || claim.principal() == client.principal.key());
 }
 
 void Context::fail(Outcome error) {
-  if (!failure) reason_ = error.reason;
+  if (!failure) {
+    reason_ = error.reason;
+    is_retryable_ = error.is_retryable;
+  }
   const bool is_refusal =
       error.reason == Reason::kBadCredentials || error.reason == Reason::kNotAuthorized;
   WireContext::fail(
@@ -19,7 +34,8 @@ void Context::fail(Outcome error) {
 }
 
 Outcome Context::failure_outcome() const {
-  return reason_ ? Outcome{*reason_, failure->message()} : outcome_of(make_error(*failure, ""));
+  if (!reason_) return outcome_of(make_error(*failure, ""));
+  return {.reason = *reason_, .text = failure->message(), .is_retryable = is_retryable_};
 }
 
 Status Context::check_read_right(const std::string& key) {

@@ -12,6 +12,7 @@
 #include "router/protocols/mqtt/fence.h"
 #include "router/protocols/mqtt/messages.h"
 #include "router/protocols/mqtt/packet_writer.h"
+#include "router/protocols/mqtt/refusals.h"
 #include "router/wire/session_connection.h"
 
 namespace segue::router::mqtt {
@@ -48,10 +49,16 @@ struct Services : WireServices {
   v1::MessageHeader header;
   std::string serialized_header;
   Discards discards;
+  Refusals refusals{time};
   /// The newest retained copy that awaits its outcome, by virtual host and topic. Only its message
   /// may be repeated, or the topic's value would go back. See MessageSender.
   std::map<std::string, const void*> newest_copies;
 };
+
+/// Returns what is still full, if a publish was refused for a lack of space that has not ended.
+std::optional<v1::ThrottleReason> lasting_shortage(const Services& services,
+                                                   const std::string& vhost,
+                                                   const Outcome& refusal);
 
 /// The client's identity, from its CONNECT packet and its login.
 struct Client {
@@ -115,7 +122,9 @@ struct Context : WireContext {
   std::uint32_t pending_requests = 0;
 
  private:
-  std::optional<Reason> reason_;  // of a failure that was passed to fail()
+  // These describe a failure that was passed to fail().
+  std::optional<Reason> reason_;
+  bool is_retryable_ = false;
 };
 
 }  // namespace segue::router::mqtt

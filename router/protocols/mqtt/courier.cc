@@ -10,7 +10,9 @@ Outcome outcome_of(const v1::Close& close) {
     return {Reason::kShuttingDown, close.text()};
   const Code code = code_from_number(close.code());
   if (code == Code::kConnectionForced) return {Reason::kAdministrativeAction, close.text()};
-  return outcome_of(make_error(code, "", close.text()));
+  v1::Error error = make_error(code, "", close.text());
+  *error.mutable_cause() = close.cause();
+  return outcome_of(error);
 }
 
 Courier::Courier(Services& services, Job job, std::function<void()> on_work)
@@ -27,7 +29,8 @@ Courier::Courier(Services& services, Job job, std::function<void()> on_work)
   // The identities that earlier versions have stored have no fence, and epochs from a wall clock.
   const std::uint64_t epoch = is_fenced(job_.producer_id) ? job_.client.fence->epoch() : UINT64_MAX;
   link_.session()->ledger()->set_producer(job_.producer_id, epoch);
-  if (job_.is_resend) batches_.keep_from(0);
+  // The message may be sent again under this identity, so the shards must remember it.
+  batches_.keep_from(job_.is_resend ? 0 : job_.first_seq);
   declare();
 }
 
@@ -66,7 +69,7 @@ const std::optional<Outcome>& Courier::poll() {
       if (event.frame.has_reply()) link_.on_reply(*event.frame.mutable_reply(), event.bodies);
       if (!event.frame.has_confirm()) continue;
       sender_.on_confirm(event.frame.confirm(), [this](NumberRange, const v1::Error* error) {
-        if (error != nullptr) refusal_ = outcome_of(*error);
+        if (error != nullptr && !refusal_.is_retryable) refusal_ = outcome_of(*error);
       });
       batches_.flush();
       if (batches_.empty()) outcome_ = refusal_;

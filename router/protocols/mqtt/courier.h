@@ -47,7 +47,8 @@ class Courier final : private SessionLink::Owner {
   SessionLink link_{services_.core, services_.config.limits, *this};
   PublishBatches batches_{services_.core, services_.config.limits, link_, job_.first_seq};
   MessageSender sender_{services_, job_.client, batches_, job_.first_seq};
-  Outcome refusal_;  // of the message or of its copy, neither of which stops the other
+  /// Of the message or of its copy, neither of which stops the other. A retryable one prevails.
+  Outcome refusal_;
   std::optional<Outcome> outcome_;
 };
 

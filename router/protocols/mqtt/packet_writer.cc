@@ -20,10 +20,6 @@ char return_code_of(Reason reason) {
       return 1;
     case Reason::kInvalidClientId:
       return 2;
-    case Reason::kImplementationError:
-    case Reason::kServerUnavailable:
-    case Reason::kQuotaExceeded:
-      return 3;
     case Reason::kBadCredentials:
       return 4;
     case Reason::kNotAuthorized:
@@ -82,16 +78,14 @@ void PacketWriter::accept(bool session_present, std::string_view properties) {
 }
 
 void PacketWriter::refuse(const Outcome& error) {
-  const Reason reason = is_temporary(error.reason) ? Reason::kServerUnavailable : error.reason;
+  const Reason reason = error.reason;
   const char code = version_ == Version::k5 ? static_cast<char>(reason) : return_code_of(reason);
   if (code != 0) write(Type::kConnAck, std::string{0, code}, error.text, {});
 }
 
 void PacketWriter::disconnect(const Outcome& error) {
   if (version_ != Version::k5) return;
-  const Reason reason =
-      error.reason == Reason::kServerUnavailable ? Reason::kServerBusy : error.reason;
-  write(Type::kDisconnect, std::string(1, static_cast<char>(reason)), error.text, {});
+  write(Type::kDisconnect, std::string(1, static_cast<char>(error.reason)), error.text, {});
 }
 
 std::size_t PacketWriter::remaining_length(const Delivery& delivery) const {

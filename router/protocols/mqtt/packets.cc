@@ -9,6 +9,7 @@
 #include "common/names/mqtt_topics.h"
 #include "common/proto_helpers/error_cause.h"
 #include "common/text/parse_integer.h"
+#include "router/base/errors.h"
 #include "router/wire/big_endian.h"
 
 namespace segue::router::mqtt {
@@ -216,7 +217,9 @@ void read_options(PacketReader& reader, Version version, Subscribe::Entry& entry
 
 }  // namespace
 
-Outcome outcome_of(const v1::Error& error) {
+namespace {
+
+Outcome translate(const v1::Error& error) {
   const Cause& cause = error.cause();
   if (cause.reason() == Cause::CONSUMER_DISPLACED) return {Reason::kSessionTakenOver, error.text()};
   const std::uint64_t number =
@@ -245,6 +248,14 @@ Outcome outcome_of(const v1::Error& error) {
     default:
       return {Reason::kServerUnavailable, error.text()};
   }
+}
+
+}  // namespace
+
+Outcome outcome_of(const v1::Error& error) {
+  Outcome outcome = translate(error);
+  outcome.is_retryable |= is_retryable(code_from_number(error.code()), error.cause());
+  return outcome;
 }
 
 // ---- properties

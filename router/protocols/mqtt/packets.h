@@ -50,7 +50,6 @@ enum class Reason : std::uint8_t {
   kBadCredentials = 0x86,
   kNotAuthorized = 0x87,
   kServerUnavailable = 0x88,
-  kServerBusy = 0x89,
   kShuttingDown = 0x8B,
   kBadAuthenticationMethod = 0x8C,
   kKeepAliveTimeout = 0x8D,
@@ -84,6 +83,8 @@ struct Outcome {
   Full full = Full::kNothing;
   ShardId shard = {};              // for kDisk, a shard on that disk
   std::uint64_t needed_bytes = 0;  // for kVhost, the size of the copies that did not fit, or 0
+  /// See router::is_retryable().
+  bool is_retryable = reason == Reason::kServerUnavailable || reason == Reason::kShuttingDown;
 };
 
 /// Translates an error of the session core. kServerUnavailable means that a retry may succeed, and

@@ -2,6 +2,13 @@
 
 namespace segue::router::mqtt {
 
+void Protocol::on_router_query(const v1::RouterQuery& query, v1::Reply& reply) {
+  client_ids_.on_claims(query, reply);
+  const std::string& client_id = query.request().list_sessions().mqtt_client();
+  if (!client_id.empty() && query.sees_all())
+    services_.refusals.describe({query.vhost(), client_id}, *reply.mutable_list_sessions_ok());
+}
+
 void Protocol::add_metrics(metrics::Report& report) const {
   const Discards& discards = services_.discards;
   report.gauge("segue_router_mqtt_connections", "MQTT clients that have logged in.")

@@ -21,9 +21,7 @@ class Protocol final : public WireProtocol {
     const bool used_core = !wills_.empty() && wills_.end_iteration();
     return client_ids_.end_iteration() || used_core;
   }
-  void on_router_query(const v1::RouterQuery& query, v1::Reply& reply) override {
-    client_ids_.on_claims(query, reply);
-  }
+  void on_router_query(const v1::RouterQuery& query, v1::Reply& reply) override;
   void on_vhost_closed() override { wills_.on_vhost_closed(); }
   /// Ends the connections at once, so that their wills can still be published.
   void begin_drain() override { client_ids_.displace_all(); }

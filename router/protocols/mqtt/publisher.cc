@@ -246,17 +246,9 @@ void Publisher::leave_unacknowledged(const Reply& reply) {
 
 void Publisher::check_space() {
   check_space_at_ = context_.services.time.now + kSpaceCheckInterval;
-  const SessionCore& core = context_.services.core;
-  const bool is_disk = shortage_->full == Outcome::Full::kDisk;
-  const VhostUsage& usage = core.vhost_usage();
-  const std::string& vhost = context_.client.vhost;
-  const bool is_full = is_disk ? core.has_full_disk(shortage_->shard)
-                               : usage.refusal(vhost) != nullptr ||
-                                     !usage.check_copies(vhost, shortage_->needed_bytes);
-  if (const Session* const session = context_.link.session(); session != nullptr && is_full) {
-    return session->ledger()->report_throttle(
-        is_disk ? v1::THROTTLE_DISK_ALARM : v1::THROTTLE_VHOST_QUOTA, context_.services.time.now);
-  }
+  const auto shortage = lasting_shortage(context_.services, context_.client.vhost, *shortage_);
+  if (const Session* const session = context_.link.session(); session != nullptr && shortage)
+    return session->ledger()->report_throttle(*shortage, context_.services.time.now);
   context_.fail({Reason::kServerUnavailable,
                  "publishes were refused for lack of space, which is available again; reconnect "
                  "and resend the unacknowledged ones"});

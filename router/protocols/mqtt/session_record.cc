@@ -155,7 +155,9 @@ void SessionRecord::on_error(const Outcome& error) {
     return save_later();
   queue_id_ = 0;
   due_at_ = TimePoint::max();
-  context_.fail({error.reason, "cannot store the session's state: " + error.text});
+  Outcome failure = error;
+  failure.text = "cannot store the session's state: " + error.text;
+  context_.fail(std::move(failure));
 }
 
 }  // namespace segue::router::mqtt

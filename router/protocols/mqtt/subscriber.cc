@@ -46,8 +46,18 @@ v1::Request unbind_request(const v1::BindingDefinition& binding) {
 }  // namespace
 
 void Subscriber::start(Type type, Subscribe packet) {
-  job_ = std::make_unique<Job>(Job{type, std::move(packet)});
-  for (Subscribe::Entry& wanted : job_->packet.entries) {
+  job_ = std::make_unique<Job>(Job{type});
+  join(std::move(packet));
+}
+
+bool Subscriber::has_room_to_join() const {
+  return !idle() && !job_->is_prepared && job_->entries.size() < kMaxFiltersAhead;
+}
+
+void Subscriber::join(Subscribe packet) {
+  const std::size_t begin = job_->entries.size();
+  job_->packets.push_back({packet.packet_id, begin, begin + packet.entries.size()});
+  for (Subscribe::Entry& wanted : packet.entries) {
     // A QoS 2 exchange could not move to another member of the group.
     if (is_shared_filter(wanted.filter))
       wanted.options.qos = std::min<std::uint8_t>(wanted.options.qos, 1);
@@ -56,6 +66,7 @@ void Subscriber::start(Type type, Subscribe packet) {
       wanted.options.retain_as_published = true;
     }
     job_->bytes += sizeof wanted + wanted.filter.size();
+    job_->entries.push_back(std::move(wanted));
   }
 }
 
@@ -65,7 +76,7 @@ void Subscriber::resume(std::function<void()> done) {
       context_.services.catalog.state().users().rights_hash(client.principal.key(), client.vhost);
   if (!queue_.is_resumed()) return done();
   loaded_through_ = 0;
-  job_ = std::make_unique<Job>(Job{Type::kSubscribe, {}, std::move(done)});
+  job_ = std::make_unique<Job>(Job{Type::kSubscribe, std::move(done)});
 }
 
 Step Subscriber::load_bindings() {
@@ -92,11 +103,11 @@ Step Subscriber::prepare() {
   job_->is_prepared = true;
   if (job_->on_reviewed) {
     for (const auto& [filter, subscription] : table_.all())
-      job_->packet.entries.push_back({filter, subscription.options});
+      job_->entries.push_back({filter, subscription.options});
     return Step::kDone;
   }
   loaded_through_.reset();
-  for (const Subscribe::Entry& wanted : job_->packet.entries) table_.adopt(wanted.filter);
+  for (const Subscribe::Entry& wanted : job_->entries) table_.adopt(wanted.filter);
   if (job_->type == Type::kSubscribe && queue_.id() != 0 && retained_.has_store())
     backlog_.measure([] {});
   return Step::kDone;
@@ -110,13 +121,15 @@ void Subscriber::advance() {
     context_.spend(kFilterWork);
     if (!job_->is_prepared) {
       if (prepare() == Step::kRetryLater) return;
-    } else if (job_->reasons.size() == job_->packet.entries.size()) {
-      finish();
+    } else if (!job_->packets.empty() && job_->reasons.size() == job_->packets.front().end) {
+      answer();
+    } else if (job_->reasons.size() == job_->entries.size()) {
+      if (const std::unique_ptr<Job> job = std::move(job_); job->on_reviewed) job->on_reviewed();
       start_review_if_due();
     } else if (job_->on_reviewed) {
       review_filter();
     } else if (queue_.id() != 0 && job_->sent_ahead <= job_->reasons.size() &&
-               job_->reasons.size() + 1 < job_->packet.entries.size()) {
+               job_->reasons.size() + 1 < job_->entries.size()) {
       send_ahead();
     } else if (job_->type == Type::kSubscribe) {
       subscribe();
@@ -151,7 +164,7 @@ void Subscriber::start_review_if_due() {
     return;
   reviewed_rights_ = rights;
   check_rights_at_ = TimePoint::max();
-  job_ = std::make_unique<Job>(Job{Type::kSubscribe, {}, [] {}});
+  job_ = std::make_unique<Job>(Job{Type::kSubscribe, [] {}});
 }
 
 void Subscriber::review_filter() {
@@ -201,10 +214,10 @@ void Subscriber::describe(v1::MqttConnection& connection) const {
 void Subscriber::send_ahead() {
   const CatalogState& catalog = context_.services.catalog.state();
   const std::size_t first = job_->reasons.size();
-  const std::size_t end = std::min(job_->packet.entries.size(), first + kMaxFiltersAhead);
+  const std::size_t end = std::min(job_->entries.size(), first + kMaxFiltersAhead);
   for (job_->sent_ahead = first; job_->sent_ahead < end; ++job_->sent_ahead) {
     context_.spend(kFilterWork);
-    const Subscribe::Entry& wanted = job_->packet.entries[job_->sent_ahead];
+    const Subscribe::Entry& wanted = job_->entries[job_->sent_ahead];
     if (job_->type == Type::kUnsubscribe) {
       unbind_ahead(wanted.filter);
       continue;
@@ -426,34 +439,30 @@ void Subscriber::end_filter(const Outcome& outcome) {
                    fmt::format("filter {}: {}", in_quotes(entry().filter), outcome.text)};
     refusal_ =
         std::make_unique<std::pair<std::string, std::string>>(entry().filter, job_->error.text);
-    // A stored subscription must not lock out the only client that can end it.
-    if (job_->on_reviewed && is_temporary(outcome.reason)) {
+    // Few clients repeat a refused subscription, but nearly all subscribe again after a reconnect.
+    if (outcome.reason == Reason::kServerUnavailable ||
+        (job_->on_reviewed && is_temporary(outcome.reason))) {
       context_.fail(job_->error);
     } else if (job_->on_reviewed) {
-      suspend(outcome);
+      suspend(outcome);  // a stored subscription must not lock out the only client that can end it
     }
   } else if (refusal_ != nullptr && refusal_->first == entry().filter) {
     refusal_.reset();
   }
   job_->reasons.push_back(static_cast<char>(outcome.reason));
-  if (outcome.reason == Reason::kServerUnavailable)
-    job_->reasons.resize(job_->packet.entries.size(), static_cast<char>(outcome.reason));
 }
 
-void Subscriber::finish() {
-  const std::unique_ptr<Job> job = std::move(job_);
-  if (job->on_reviewed) return job->on_reviewed();
-  const bool subscribes = job->type == Type::kSubscribe;
+void Subscriber::answer() {
+  const Unanswered packet = job_->packets.front();
+  job_->packets.pop_front();
+  const Outcome error = std::exchange(job_->error, {});
+  const bool subscribes = job_->type == Type::kSubscribe;
   // Only MQTT 5 can report an error in an UNSUBACK, and MQTT 3.1 cannot in a SUBACK either.
   const Version version = context_.output.version();
-  const bool is_unreported = is_error(job->error.reason) &&
-                             (subscribes ? version == Version::k31 : version != Version::k5);
-  if (!is_unreported) {
-    context_.output.ack_filters(subscribes ? Type::kSubAck : Type::kUnsubAck, job->packet.packet_id,
-                                std::move(job->reasons), job->error.text);
-  }
-  // Few clients repeat a failed subscription, but nearly all subscribe again after a reconnect.
-  if (is_unreported || job->error.reason == Reason::kServerUnavailable) context_.fail(job->error);
+  if (is_error(error.reason) && (subscribes ? version == Version::k31 : version != Version::k5))
+    return context_.fail(error);
+  context_.output.ack_filters(subscribes ? Type::kSubAck : Type::kUnsubAck, packet.packet_id,
+                              job_->reasons.substr(packet.begin), error.text);
 }
 
 }  // namespace segue::router::mqtt

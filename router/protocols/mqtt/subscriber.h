@@ -1,10 +1,12 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "common/names/mqtt_topics.h"
 #include "router/protocols/mqtt/backlog.h"
@@ -29,6 +31,11 @@ class Subscriber {
 
   /// Starts a SUBSCRIBE or UNSUBSCRIBE. Requires idle().
   void start(Type type, Subscribe packet);
+  /// Adds a further packet of the same type, whose changes then share their commits with the
+  /// earlier ones. Requires has_room_to_join().
+  void join(Subscribe packet);
+  /// Returns true between start() and advance(), unless there are enough filters already.
+  bool has_room_to_join() const;
   /// Loads and reviews the subscriptions of a resumed session. Calls `done`, or fails the
   /// connection. Requires idle().
   void resume(std::function<void()> done);
@@ -50,13 +57,21 @@ class Subscriber {
 
  private:
   using Action = void (Subscriber::*)();
+  struct Unanswered {
+    std::uint16_t packet_id;
+    // The indexes of the packet's filters.
+    std::size_t begin;
+    std::size_t end;
+  };
+  /// Consecutive packets of one type, or a review.
   struct Job {
     Type type;
-    Subscribe packet;
-    std::function<void()> on_reviewed = {};  // set only for a review, whose packet has all filters
+    std::function<void()> on_reviewed = {};  // set only for a review, which has all filters
+    std::vector<Subscribe::Entry> entries = {};
+    std::deque<Unanswered> packets = {};
     /// The results of the filters that have ended, which makes its size the current filter's index.
     std::string reasons = {};
-    Outcome error = {};          // the latest
+    Outcome error = {};          // the latest of the current packet
     std::uint64_t consumer = 0;  // of the current filter, if that is shared and new
     std::uint64_t bytes = 0;
     bool is_prepared = false;
@@ -64,11 +79,11 @@ class Subscriber {
     bool has_new_queue = false;  // true if the current filter has created its shared queue
   };
 
-  const Subscribe::Entry& entry() const { return job_->packet.entries[job_->reasons.size()]; }
+  const Subscribe::Entry& entry() const { return job_->entries[job_->reasons.size()]; }
   /// Adds the bindings of the session's queue that the table does not have yet.
   /// Returns kRetryLater if the connection's turn has ended.
   Step load_bindings();
-  /// Does what precedes the first filter of a packet. Returns kRetryLater if that must wait.
+  /// Does what precedes the first filter of a job. Returns kRetryLater if that must wait.
   Step prepare();
   /// Returns false for a token and for an anonymous client, whose rights never change.
   bool has_catalog_user() const {
@@ -108,7 +123,8 @@ class Subscriber {
   void remove_bindings();
 
   void end_filter(const Outcome& outcome);
-  void finish();
+  /// Answers the oldest packet, all of whose filters have ended.
+  void answer();
 
   Context& context_;
   SessionQueue& queue_;

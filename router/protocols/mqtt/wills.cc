@@ -10,6 +10,7 @@ namespace {
 
 // Each has a session of its own.
 constexpr std::size_t kMaxRunningWills = 1024;
+constexpr Duration kRetryInterval = std::chrono::seconds(1);
 
 }  // namespace
 
@@ -31,51 +32,72 @@ std::uint64_t Will::memory_bytes() const {
 }
 
 void Wills::add(const Client& client, Will will) {
-  const Key key(client.vhost, client.id);
-  const std::uint64_t limit = services_.shares.will_bytes();
-  if (bytes_ + will.memory_bytes() > limit)
+  if (bytes_ + will.memory_bytes() > services_.shares.will_bytes())
     return report_failure(client, "too many wills are waiting; raise the router's memory_limit");
   bytes_ += will.memory_bytes();
-  const std::uint64_t own = bytes_by_vhost_[client.vhost] += will.memory_bytes();
-  // Delayed wills leave memory to the other wills and virtual hosts, or else are published early.
-  const bool may_wait = has_tenant_share(static_cast<std::ptrdiff_t>(own), bytes_, limit);
-  will.delay_seconds = may_wait ? std::min(will.delay_seconds, client.session_expiry_seconds) : 0;
+  bytes_by_vhost_[client.vhost] += will.memory_bytes();
+  will.delay_seconds =
+      may_wait(client.vhost) ? std::min(will.delay_seconds, client.session_expiry_seconds) : 0;
   const TimePoint due_at = services_.time.now + std::chrono::seconds(will.delay_seconds);
   if (will.delay_seconds == 0) return make_due({client, std::move(will), due_at});
-  if (delayed_.contains(key)) make_due(take_delayed(key));
-  delayed_.emplace(key, Pending{client, std::move(will), due_at});
-  timers_.emplace(due_at, key);
+  wait({client, std::move(will), due_at});
 }
 
-Wills::Pending Wills::take_delayed(const Key& key) {
-  auto entry = delayed_.extract(key);
-  timers_.erase({entry.mapped().due_at, entry.key()});
-  return std::move(entry.mapped());
+bool Wills::may_wait(const std::string& vhost) const {
+  return has_tenant_share(static_cast<std::ptrdiff_t>(bytes_by_vhost_.at(vhost)), bytes_,
+                          services_.shares.will_bytes());
 }
 
-void Wills::release(const std::string& vhost, std::uint64_t bytes) {
-  bytes_ -= bytes;
-  if ((bytes_by_vhost_.at(vhost) -= bytes) == 0) bytes_by_vhost_.erase(vhost);
+void Wills::wait(Pending pending) {
+  const std::uint64_t number = ++last_number_;
+  timers_.emplace(pending.due_at, number);
+  cancellable_.emplace(key_of(pending.client), number);
+  waiting_.emplace(number, std::move(pending));
+}
+
+Wills::Pending Wills::take_waiting(std::uint64_t number) {
+  Pending pending = std::move(waiting_.extract(number).mapped());
+  timers_.erase({pending.due_at, number});
+  cancellable_.erase({key_of(pending.client), number});
+  return pending;
+}
+
+Wills::Pending Wills::take_running(std::uint64_t number) {
+  Pending pending = std::move(running_.extract(number).mapped().pending);
+  cancellable_.erase({key_of(pending.client), number});
+  return pending;
+}
+
+void Wills::release(const Pending& pending) {
+  const std::string& vhost = pending.client.vhost;
+  bytes_ -= pending.will.memory_bytes();
+  if ((bytes_by_vhost_.at(vhost) -= pending.will.memory_bytes()) == 0) bytes_by_vhost_.erase(vhost);
 }
 
 void Wills::make_due(Pending pending) {
-  unfinished_.emplace(pending.client.vhost, pending.client.id);
+  unfinished_.insert(key_of(pending.client));
   due_.push_back(std::move(pending));
 }
 
-void Wills::finish(const Client& client, std::uint64_t bytes) {
-  release(client.vhost, bytes);
-  unfinished_.erase(unfinished_.find({client.vhost, client.id}));
-  on_finished_(client);
-}
-
 void Wills::on_claim(const v1::ClientIdClaim& claim) {
-  const auto found = delayed_.find({claim.vhost(), claim.client_id()});
-  if (found == delayed_.end() || !displaces(claim, found->second.client)) return;
-  Pending pending = take_delayed(found->first);
-  pending.will.delay_seconds = 0;
-  if (claim.clean_start()) return make_due(std::move(pending));
-  release(pending.client.vhost, pending.will.memory_bytes());
+  if (cancellable_.empty()) return;
+  const Key key(claim.vhost(), claim.client_id());
+  for (auto next = cancellable_.lower_bound({key, 0});
+       next != cancellable_.end() && next->first == key;) {
+    const std::uint64_t number = (next++)->second;
+    if (const auto retry = running_.find(number); retry != running_.end()) {
+      // The new connection's fence keeps an attempt that is on its way from overtaking it.
+      if (displaces(claim, retry->second.pending.client)) release(take_running(number));
+    } else if (displaces(claim, waiting_.at(number).client)) {
+      Pending pending = take_waiting(number);
+      pending.will.delay_seconds = 0;
+      if (claim.clean_start() && !pending.failure) {
+        make_due(std::move(pending));
+      } else {
+        release(pending);
+      }
+    }
+  }
 }
 
 void Wills::on_vhost_closed() {
@@ -85,16 +107,14 @@ void Wills::on_vhost_closed() {
   };
   if (std::ranges::none_of(bytes_by_vhost_, is_closed, [](const auto& one) { return one.first; }))
     return;
-  for (auto entry = delayed_.begin(); entry != delayed_.end();) {
-    const Key& key = (entry++)->first;
-    if (!is_closed(key.first)) continue;
-    const Pending dropped = take_delayed(key);
-    release(dropped.client.vhost, dropped.will.memory_bytes());
+  for (auto entry = waiting_.begin(); entry != waiting_.end();) {
+    const auto& [number, pending] = *entry++;
+    if (is_closed(pending.client.vhost)) release(take_waiting(number));
   }
   // The running wills end with their sessions.
   for (Pending& pending : std::exchange(due_, {})) {
     if (is_closed(pending.client.vhost)) {
-      finish(pending.client, pending.will.memory_bytes());
+      finish(std::move(pending), {});
     } else {
       due_.push_back(std::move(pending));
     }
@@ -104,8 +124,18 @@ void Wills::on_vhost_closed() {
 void Wills::on_tick() {
   // No other router knows these wills, so a router that stops cannot wait for their delays.
   const bool stopping = !services_.core.check_accepting();
-  while (!timers_.empty() && (stopping || timers_.begin()->first <= services_.time.now))
-    make_due(take_delayed(timers_.begin()->second));
+  const TimePoint now = services_.time.now;
+  while (!timers_.empty() && (stopping || timers_.begin()->first <= now)) {
+    Pending pending = take_waiting(timers_.begin()->second);
+    if (!pending.failure) {
+      make_due(std::move(pending));
+    } else if (now < pending.give_up_at && running_.size() < kMaxRunningWills / 2 &&
+               !lasting_shortage(services_, pending.client.vhost, *pending.failure)) {
+      start(std::move(pending));  // the other half is kept for first attempts
+    } else {
+      retry_later(std::move(pending));
+    }
+  }
 }
 
 bool Wills::end_iteration() {
@@ -113,15 +143,13 @@ bool Wills::end_iteration() {
   for (const std::uint64_t number : std::exchange(woken_, {})) {
     const auto found = running_.find(number);
     if (found == running_.end()) continue;
-    const auto& [courier, bytes, was_delayed] = found->second;
-    const std::optional<Outcome>& outcome = courier->poll();
+    const std::optional<Outcome> outcome = found->second.courier->poll();
     if (!outcome) continue;
-    // The client has reconnected during the delay, at a router that could not announce it.
-    const bool is_cancelled = was_delayed && outcome->reason == Reason::kSessionTakenOver;
-    if (is_error(outcome->reason) && !is_cancelled)
-      report_failure(courier->job().client, outcome->text);
-    finish(courier->job().client, bytes);
-    running_.erase(found);
+    Pending pending = take_running(number);
+    // The client has reconnected during the wait, at a router that could not announce it.
+    const bool is_cancelled = (pending.will.delay_seconds > 0 || pending.failure) &&
+                              outcome->reason == Reason::kSessionTakenOver;
+    finish(std::move(pending), is_cancelled ? Outcome() : *outcome);
   }
   for (; !due_.empty() && running_.size() < kMaxRunningWills; due_.pop_front()) {
     start(std::move(due_.front()));
@@ -136,8 +164,8 @@ void Wills::start(Pending pending) {
   const Will& will = pending.will;
   const Principal& user = pending.client.principal;
   if (user.name.empty() && services_.catalog.state().users().count() > 0) {
-    report_failure(pending.client, "the client did not log in, but the cluster now has users");
-    return finish(pending.client, will.memory_bytes());
+    return finish(std::move(pending), {Reason::kNotAuthorized,
+                                       "the client did not log in, but the cluster now has users"});
   }
   Courier::Job job{pending.client, producer_id(*pending.client.fence, FencedProducer::kWill)};
   v1::MessageHeader& header = job.header;
@@ -150,9 +178,41 @@ void Wills::start(Pending pending) {
   }
   job.topic = will.topic;
   job.body = will.payload;
+  if (pending.failure) {
+    cancellable_.emplace(key_of(pending.client), number);
+  } else {
+    // The last attempt must end while the shards still remember the first.
+    const TimeoutsConfig& timeouts = services_.config.timeouts;
+    pending.give_up_at = services_.time.now + timeouts.producer_deduplication * 9 / 10 -
+                         timeouts.shard_unavailable_timeout;
+  }
   auto courier = std::make_unique<Courier>(services_, std::move(job),
                                            [this, number] { woken_.push_back(number); });
-  running_[number] = {std::move(courier), will.memory_bytes(), will.delay_seconds > 0};
+  running_.emplace(number, Running{std::move(pending), std::move(courier)});
+}
+
+void Wills::finish(Pending pending, Outcome outcome) {
+  const Client client = pending.client;
+  const bool was_first_attempt = !pending.failure;
+  if (outcome.is_retryable) {
+    pending.failure = std::move(outcome);
+    retry_later(std::move(pending));
+  } else {
+    if (is_error(outcome.reason)) report_failure(client, outcome.text);
+    release(pending);
+  }
+  if (!was_first_attempt) return;
+  unfinished_.erase(unfinished_.find(key_of(client)));
+  on_finished_(client);
+}
+
+void Wills::retry_later(Pending pending) {
+  pending.due_at = services_.time.now + kRetryInterval;
+  if (pending.due_at < pending.give_up_at && services_.core.check_accepting() &&
+      may_wait(pending.client.vhost))
+    return wait(std::move(pending));
+  report_failure(pending.client, pending.failure->text);
+  release(pending);
 }
 
 void Wills::report_failure(const Client& client, const std::string& reason) {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -31,18 +32,21 @@ struct Will {
 
 /// Publishes the wills of the connections that have ended, each after its delay and with the rights
 /// that its user has at that time. A token's rights last for the will, because the token's expiry
-/// may be what ends the connection. Wills are kept only in memory. Not thread-safe.
+/// may be what ends the connection. Wills are kept only in memory.
+///
+/// A will that meets a lack of space or an unavailable node is retried under the same producer id,
+/// for as long as the shards can recognize it as a duplicate. Not thread-safe.
 class Wills {
  public:
-  /// Calls `on_finished` when a will that was due has been published or dropped.
+  /// Calls `on_finished` when is_publishing() ends for a will.
   Wills(Services& services, std::function<void(const Client&)> on_finished)
       : services_(services), on_finished_(std::move(on_finished)) {}
 
   void add(const Client& client, Will will);
   /// Cancels the delayed will of a session that is resumed, or publishes it if the session has
-  /// ended.
+  /// ended. Cancels a will that is being retried in either case.
   void on_claim(const v1::ClientIdClaim& claim);
-  /// Returns true if a will with the claim's client id is due, but has not been published.
+  /// Returns true if a will with the claim's client id is due, and its first attempt has not ended.
   bool is_publishing(const v1::ClientIdClaim& claim) const {
     return !unfinished_.empty() && unfinished_.contains({claim.vhost(), claim.client_id()});
   }
@@ -59,29 +63,40 @@ class Wills {
     Client client;
     Will will;
     TimePoint due_at;
+    TimePoint give_up_at = TimePoint::max();  // set by the first attempt
+    std::optional<Outcome> failure = {};      // of the latest attempt
   };
   struct Running {
+    Pending pending;
     std::unique_ptr<Courier> courier;
-    std::uint64_t bytes;
-    bool was_delayed;
   };
 
-  /// Removes a delayed will, and returns it.
-  Pending take_delayed(const Key& key);
-  void release(const std::string& vhost, std::uint64_t bytes);
+  static Key key_of(const Client& client) { return {client.vhost, client.id}; }
+  /// Returns true if the virtual host's wills leave enough memory to the others.
+  bool may_wait(const std::string& vhost) const;
+  void wait(Pending pending);
+  Pending take_waiting(std::uint64_t number);
+  Pending take_running(std::uint64_t number);
+  /// Frees the memory of a will that has ended.
+  void release(const Pending& pending);
   void make_due(Pending pending);
   void start(Pending pending);
-  /// Ends a will that was passed to make_due().
-  void finish(const Client& client, std::uint64_t bytes);
+  /// Ends an attempt.
+  void finish(Pending pending, Outcome outcome);
+  /// Drops the will instead if there is no time or memory for that.
+  void retry_later(Pending pending);
   void report_failure(const Client& client, const std::string& reason);
 
   Services& services_;
   const std::function<void(const Client&)> on_finished_;
-  std::map<Key, Pending> delayed_;
-  std::set<std::pair<TimePoint, Key>> timers_;
+  /// The wills that wait for their delay or for their next attempt, by their numbers.
+  std::map<std::uint64_t, Pending> waiting_;
+  std::set<std::pair<TimePoint, std::uint64_t>> timers_;  // of `waiting_`
   std::deque<Pending> due_;
   std::map<std::uint64_t, Running> running_;
-  std::multiset<Key> unfinished_;  // of the wills in `due_` and `running_`
+  /// The numbers of the wills in `waiting_`, and of the retries in `running_`.
+  std::set<std::pair<Key, std::uint64_t>> cancellable_;
+  std::multiset<Key> unfinished_;  // of the first attempts in `due_` and `running_`
   std::vector<std::uint64_t> woken_;
   std::uint64_t last_number_ = 0;
   std::uint64_t bytes_ = 0;  // of all wills

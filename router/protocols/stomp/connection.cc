@@ -193,12 +193,12 @@ void Connection::on_logged_in() {
 void Connection::on_session_closed(const v1::Close& close) {
   const Code code = code_from_number(close.code());
   const Cause::Reason reason = close.cause().reason();
-  if (has_opened()) {
+  if (is_retryable(code, close.cause())) {
+    context_.fail(Status(code, close.text(), std::make_shared<Cause>(close.cause())));
+  } else if (has_opened()) {
     context_.fail(Status(code, rabbitmq::error_text(close.cause(), close.text(), context_.vhost)));
   } else if (reason == Cause::NO_VHOST_ACCESS || reason == Cause::NO_SUCH_VHOST) {
     context_.fail(vhost_refused(context_.vhost));
-  } else if (is_temporary(code) || code == Code::kConnectionForced) {
-    context_.fail(Status(code, close.text()));  // "Bad CONNECT" would blame the client
   } else {
     context_.fail(code == Code::kAccessRefused ? login_refused(context_.user)
                                                : Status(kBadConnect, close.text()));
@@ -207,7 +207,7 @@ void Connection::on_session_closed(const v1::Close& close) {
 
 void Connection::write_close(const Status* error) {
   if (error != nullptr) {
-    context_.output.error(*error);
+    if (!is_retryable(*error)) context_.output.error(*error);
   } else if (last_receipt_) {
     context_.output.receipt(*last_receipt_);
   }

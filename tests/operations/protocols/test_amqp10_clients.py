@@ -14,13 +14,9 @@ from proton.reactor import AtMostOnce, Filter
 from proton.utils import BlockingConnection, LinkDetached
 
 from cluster import SOURCE, TIMEOUT, eventually, make_certificate, running_cluster
-from npm_packages import install_packages
+from npm_packages import RHEA, install_packages
 
 VHOST = "shop"
-RHEA_AND_ITS_DEPENDENCIES = [
-    ("rhea", "3.0.5", "Ye1gzqH9DoCGMTaSfLfGmDdoderMshyVU5rdFES+D3N1U5PASZcNCKqhWJJUOOj8INtdrIPOfDALrRcoRRL7jw=="),
-    ("debug", "4.4.3", "RGwwWnwQvkVfavKVt22FGLw+xYSdzARwm0ru6DhTVA3umU5hZc28V3kO4stgYryrTlLpuvgI9GiijltAjNbcqA=="),
-    ("ms", "2.1.3", "6FlzubTLZG3J2a/NVCAleEhjzq5oxgHyaCU9yYXvcLsvoVaHJq/s5xXI6/XXP6tz7R9xAOtHnSO/tXtF3WRTlA==")]
 
 
 @pytest.fixture(scope="module")
@@ -303,7 +299,7 @@ async function send(address, messages, options = {}) {
 def rhea(broker, tmp_path_factory):
     """Returns a function that runs the body of an asynchronous JavaScript function, and returns its result."""
     directory = tmp_path_factory.mktemp("rhea")
-    install_packages(directory, RHEA_AND_ITS_DEPENDENCIES)
+    install_packages(directory, RHEA)
 
     def run(script, queue, listener="amqp", **options):
         host, port = broker.address(listener=listener).split(":")

@@ -303,7 +303,7 @@ def test_a_virtual_host_that_stays_full_closes_the_publisher_after_the_timeout(b
     expect(channel, spec.Connection.Blocked)
     with pytest.raises(Closed, match="channel 0: 506 .*max_bytes"):
         channel.receive()
-    assert b"max_bytes" in stomp.wait_closed().body
+    assert stomp.wait_closed() is None
     # The timeout does not start again for each message.
     assert 0.9 * TIMEOUT <= time.monotonic() - started < 10 * TIMEOUT and filler.ready("q") == 0
     broker.wait_for_log("r1", "event=blocked_publishes_dropped .*max_bytes")

@@ -24,7 +24,7 @@ from stomp_client import Client as StompClient
 
 pytestmark = [pytest.mark.slow, pytest.mark.separate_processes]
 
-SERVER_BUSY, SESSION_TAKEN_OVER, SHUTTING_DOWN = 0x89, 0x8E, 0x8B
+SESSION_TAKEN_OVER = 0x8E
 SOAK = os.environ.get("SEGUE_SOAK") == "1"
 
 
@@ -155,8 +155,7 @@ def test_a_temporary_subscriber_is_disconnected_only_if_its_queue_has_lost_messa
         if fault == "restart":
             for node in ("n1", "n2"):
                 cluster.restart(node)
-            subscriber.expect_closed(SERVER_BUSY)
-            stomp.wait_closed()
+            assert subscriber.wait_closed() is None and stomp.wait_closed() is None
             return
         for queue in (queue_of(name), f"{name}-stomp"):
             interrupt(cluster, queue, fault)
@@ -283,7 +282,7 @@ def test_an_orderly_shutdown_publishes_all_wills(broker, name):
         clients = [connect(broker, router="r2", will=Will(f"{name}/{qos}", "x", qos, retain=True)) for qos in range(3)]
         assert broker.stop("r2", signal.SIGTERM) == 0
         for client in clients:
-            client.expect_closed(SHUTTING_DOWN)
+            assert client.wait_closed() is None
         assert sorted(one.topic for one in watcher.messages(4)) == [f"{name}/{end}" for end in (0, 1, 2, "waiting")]
         watcher.subscribe(f"{name}/#", qos=1)
         assert len(watcher.drain()) == 3

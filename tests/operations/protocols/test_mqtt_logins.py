@@ -1,5 +1,6 @@
 """Logins, permissions and limits of MQTT clients, and the protection of the internal queues."""
 
+import contextlib
 import itertools
 import re
 import ssl
@@ -81,6 +82,13 @@ class Vhost:
         self.clients.append(Client(self.broker.address(listener="mqtt"), client_id, version, user=f"{self.name}:{user}",
                                    password=password or user, **arguments))
         return self.clients[-1]
+
+    def refusal(self, user, **arguments):
+        """Asserts that a CONNECT gets no answer. Returns the explanation that an operator sees."""
+        client_id = f"refused{next(NUMBERS)}"
+        with pytest.raises(Closed):
+            self.connect(user, client_id, **arguments)
+        return self.broker.get(f"mqtt/{self.name}/clients/{client_id}")["diagnosis"]["text"]
 
     def channel(self, user):
         channel = amqp_client.Connection(self.broker.address(listener="amqp"), login=(user, user),
@@ -231,10 +239,10 @@ def test_connection_limits_of_users_and_virtual_hosts(broker, vhost):
     user = vhost.add_user()
     broker.api("PUT", f"user-limits/{user}/max-connections", {"value": 1})
     first = vhost.connect(user)
-    vhost.connect(user, reason=QUOTA_EXCEEDED)
+    assert "connection limit (1)" in vhost.refusal(user)
     vhost.limit(max_connections=2)
     vhost.connect("ann")
-    vhost.connect("bob", reason=QUOTA_EXCEEDED)
+    assert "max_sessions" in vhost.refusal("bob")
     first.disconnect()
     vhost.connect("bob")
 
@@ -243,7 +251,7 @@ def test_quotas_of_queues_and_bindings(vhost):
     vhost.limit(max_queues=1, max_bindings=2)
     first = vhost.connect("ann", **KEPT)
     assert first.subscribe("a", "b", "c", "$share/g/a", qos=1) == [1, 1, QUOTA_EXCEEDED, QUOTA_EXCEEDED]
-    vhost.connect("ann", reason=QUOTA_EXCEEDED, **KEPT)
+    assert "max_queues" in vhost.refusal("ann", **KEPT)
     second = vhost.connect("ann")
     assert second.subscribe("a") == [QUOTA_EXCEEDED]
     assert publish(second, "a") == 0 and first.message().topic == "a"
@@ -265,13 +273,15 @@ def test_the_records_of_ended_sessions_cannot_exceed_max_bytes_without_limit(vho
     vhost.connect("ann", "worker", **KEPT).disconnect()
 
     def leave_record():
-        with vhost.connect("bob", reason=None, session_expiry=1) as client:
-            if client.connack.reason == 0:
-                client.send(b"".join(publish_packet(V5, "t", qos=2, packet_id=number) for number in range(1, 500)))
-                client.receive(PUBREC, 499)
-            return client.connack.reason
+        try:
+            client = vhost.connect("bob", session_expiry=1)
+        except Closed:
+            return "refused"
+        with client:
+            client.send(b"".join(publish_packet(V5, "t", qos=2, packet_id=number) for number in range(1, 500)))
+            client.receive(PUBREC, 499)
 
-    assert eventually(leave_record) == QUOTA_EXCEEDED
+    eventually(leave_record)
     assert vhost.connect("ann", "worker", **KEPT).connack.session_present
     assert vhost.connect("ann").subscribe("$share/g/t") == [0]
 
@@ -374,6 +384,30 @@ def test_a_device_reaches_only_the_topics_with_its_client_id(vhost):
         channel = vhost.channel("bob")
         channel.publish("devices.d1.state", b"", "amq.topic")
         channel.receive()
+
+
+def test_a_name_that_is_a_wildcard_reads_no_topic(broker, provider, vhost):
+    own = r"^devices\.{username}\."
+    for user, topic_filter, answer in [("*", "devices/+/#", NOT_AUTHORIZED), ("a.#", "devices/a/#", NOT_AUTHORIZED),
+                                       ("ann+test@example.com", "devices/ann+test@example.com/#", None),
+                                       ("a*b", "devices/a*b/#", 0)]:
+        name = quote(user, safe="")
+        broker.api("PUT", f"users/{name}", {"password": user, "tags": ""})
+        vhost.grant(name, *["^(amq\\.topic|amq\\.default|q-{username}|mqtt-subscription-.*)$"] * 3)
+        vhost.grant_topics(name, write=own, read=own)
+        if answer is not None:  # MQTT has no filter for a level with a plus sign
+            assert vhost.connect(user).subscribe(topic_filter) == [answer], user
+        channel = vhost.channel(user)
+        channel.declare(f"q-{user}")
+        bind = spec.Queue.Bind(queue=f"q-{user}", exchange="amq.topic", routing_key=f"devices.{user}.#")
+        with pytest.raises(amqp_client.Closed, match="403") if answer else contextlib.nullcontext():
+            channel.call(bind)
+
+    scopes = " ".join(f"segue.{scope}" for scope in ("configure:*/*", "write:*/*", "read:*/mqtt-*",
+                                                     "read:*/amq.topic/devices.{device}.*"))
+    for device, level, answer in ("*", "+", NOT_AUTHORIZED), ("d1", "d1", 0):
+        client = vhost.connect("", password=provider.token(scopes, device=device))
+        assert client.subscribe(f"devices/{level}/#") == [answer]
 
 
 def test_rights_on_rabbitmqs_queue_for_qos_0_cover_the_clients_own_session(vhost):

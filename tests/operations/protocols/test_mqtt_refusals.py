@@ -1,18 +1,21 @@
 """A publish that is refused or stalled does not stop its client from consuming."""
 
+import contextlib
+import shutil
+
 import pytest
 
 from cluster import SingleProcess, eventually
 from monitoring import Scrape
-from mqtt_client import (CONNACK, PINGREQ, PINGRESP, PUBACK, PUBCOMP, PUBREC, PUBREL, V3, V5, Client, Closed, ack_packet,
-                         connect_packet, frame, options, subscribe_packet)
+from mqtt_client import (CONNACK, PINGREQ, PINGRESP, PUBACK, PUBCOMP, PUBREC, PUBREL, V3, V5, Client, Closed, Will,
+                         ack_packet, connect_packet, frame, options, subscribe_packet)
 from mqtt_fixtures import broker, payloads, shared_cluster  # noqa: F401 (fixtures)
-from mqtt_routers import connect, keep, queue_of, resume, send
+from mqtt_routers import connect, connection_count, keep, queue_of, resume, retained, send
 from small_disks import on_disks  # noqa: F401 (a fixture)
 
 pytestmark = pytest.mark.slow
 
-SERVER_BUSY, QUOTA_EXCEEDED = 0x89, 0x97
+QUOTA_EXCEEDED = 0x97
 
 
 def dropped(cluster):
@@ -31,8 +34,7 @@ def consume_despite_refusals(cluster, version, **login):
         while True:
             received.append(service.message())
     assert len(received) > 2 and not [packet for packet in service.pending if packet.type in (PUBACK, PUBREC)]
-    if version == V5:
-        assert service.pending[-1].reason == SERVER_BUSY
+    assert service.wait_closed() is None
 
     with resume(cluster, "service", version=version, **login) as service:
         for packet_id, (value, qos) in enumerate([("first", 1), ("second", 2), ("third", 1)], 1):
@@ -70,6 +72,77 @@ def test_a_client_of_mqtt_3_that_publishes_can_empty_a_full_virtual_host(broker)
     with broker.connect() as client:
         assert client.publish("status", qos=1).reason == QUOTA_EXCEEDED
     consume_despite_refusals(broker.cluster, V3, **broker.login)
+
+
+@contextlib.contextmanager
+def full_disk(cluster, node):
+    ballast = cluster.data_dir(node) / "ballast"
+    ballast.write_bytes(bytes(shutil.disk_usage(ballast.parent).free - (8 << 20)))
+    eventually(lambda: cluster.get(f"nodes/{node}")["disk_free_alarm"])
+    yield
+    ballast.unlink()
+
+
+def device(cluster, name, router="r1"):
+    """Connects a device that keeps its presence in the retained topic status/NAME."""
+    return keep(cluster, name, router, will=Will(f"status/{name}", "offline", qos=1, retain=True))
+
+
+def failed_wills(cluster):
+    return Scrape(cluster, "r1")("segue_router_mqtt_discarded_messages_total", reason="failed_will")
+
+
+@pytest.mark.not_sanitized("fills a disk")
+@pytest.mark.parametrize("full_node", ["n1", "n2"])
+def test_a_will_is_published_once_the_disk_has_space(on_disks, full_node):  # noqa: F811
+    cluster = on_disks(60, 60, routers=2, mqtt=True)
+    # Their queues are on both nodes, so some get the will at the first attempt.
+    watchers = [keep(cluster, f"watcher-{number}") for number in range(6)]
+    devices = {name: device(cluster, name) for name in ("dead", "local", "remote", "replaced")}
+    for name, client in devices.items():
+        client.publish(f"status/{name}", "online", qos=1, retain=True)
+    for watcher in watchers:
+        watcher.subscribe("status/dead", qos=1, retain_handling=2)
+    assert len({cluster.get(f"queues/%2F/{queue_of(one.client_id)}")["node"] for one in watchers}) == 2
+
+    with full_disk(cluster, full_node):
+        for name in "dead", "local", "remote":
+            devices[name].abort()
+        eventually(lambda: connection_count(cluster, "r1") == len(watchers) + 1)
+        returned = [device(cluster, "local"), device(cluster, "remote", "r2"), device(cluster, "replaced")]
+    for watcher in watchers:
+        assert watcher.message().payload == b"offline"
+    eventually(lambda: retained(cluster, "status/dead") == {"status/dead": "offline"})
+    assert [watcher.drain() for watcher in watchers] == [[]] * len(watchers) and failed_wills(cluster) == 0
+    # A stopping router publishes all wills that it still has.
+    for client in returned:
+        client.disconnect()
+    assert cluster.stop("r1") == 0
+    if cluster.get("queues/%2F/amq.mqtt.retained", router="r2")["node"] == full_node:
+        assert [name for name, value in retained(cluster, "status/#", "r2").items() if value != "online"] == ["status/dead"]
+
+
+@pytest.mark.not_sanitized("fills a disk")
+def test_a_will_is_dropped_before_the_deduplication_window_ends(on_disks):  # noqa: F811
+    timeouts = {"producer_deduplication": "4s", "shard_unavailable_timeout": "1s"}
+    cluster = on_disks(60, mqtt=True, settings={"timeouts": timeouts})
+    client = device(cluster, "dead")
+    client.publish("status/dead", "online", qos=1, retain=True)
+    with full_disk(cluster, "n1"):
+        client.abort()
+        cluster.wait_for_log("r1", "event=mqtt_will_dropped .*client=dead .*disk")
+    assert failed_wills(cluster) == 1
+
+
+def test_a_will_outlasts_the_shard_timeout(make_cluster):
+    cluster = make_cluster(nodes=1, mqtt=True, settings={"timeouts": {"shard_unavailable_timeout": "200ms"}})
+    client = device(cluster, "dead")
+    client.publish("status/dead", "online", qos=1, retain=True)
+    cluster.kill("n1")
+    client.abort()
+    eventually(lambda: Scrape(cluster, "r1")("segue_router_rejected_messages_total") > 0)
+    cluster.start("n1")
+    eventually(lambda: cluster.get("nodes/n1")["running"] and retained(cluster, "#") == {"status/dead": "offline"})
 
 
 def test_a_qos_2_message_that_one_queue_refuses_reaches_each_queue_once(make_cluster):

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from cluster import eventually
-from mqtt_client import DISCONNECT, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, V3, V5, Will, frame, publish_packet
+from mqtt_client import DISCONNECT, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, V3, V5, Closed, Will, frame, publish_packet
 from mqtt_fixtures import (TAKEN_OVER, both_versions, broker, only_segue, payloads, shared_cluster,  # noqa: F401
                            topics)
 
@@ -145,7 +145,8 @@ def test_the_internal_queues_do_not_count_against_max_queues(broker):
     broker.cluster.api("PUT", f"vhosts/{broker.vhost}", {"limits": {"max-queues": 2}})
     broker.resume("first").publish("t", "creates both internal queues", qos=2, retain=True)
     broker.resume("second")
-    broker.resume("third", reason=0x97)
+    with pytest.raises(Closed):
+        broker.resume("third")
 
 
 @only_segue

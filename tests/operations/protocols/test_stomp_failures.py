@@ -8,7 +8,7 @@ import pytest
 from pika import spec
 
 from cluster import eventually, running_cluster
-from stomp_client import Refused, frame
+from stomp_client import Closed, Refused, frame
 from stomp_fixtures import Site, add_guest, addresses_of, bodies, shared_cluster  # noqa: F401 (a fixture)
 
 pytestmark = pytest.mark.slow
@@ -99,18 +99,24 @@ def test_a_full_queue_drops_a_message_that_asks_for_no_receipt(site):
     assert site.channel.ready("q") == 1 and site.take("q", 1) == ["accepted"]
 
 
-def test_the_limits_of_a_virtual_host(site):
+def test_the_limits_of_a_virtual_host_close_the_socket_without_an_error(site, shared_cluster):  # noqa: F811
+    @contextlib.contextmanager
+    def closed_for(reason):
+        with pytest.raises(Closed, match=r"after \[\]"):
+            yield
+        shared_cluster.wait_for_log("r1", f"event=(session_closed|client_refused) .*{reason}")
+
     site.api("PUT", "vhosts/{}", {"limits": {"max-bytes": 100_000, "max-queues": 1}})
     for command, headers in ("SUBSCRIBE", {}), ("SEND", {"reply_to": "/temp-queue/a"}):
         site.channel.declare("q")
-        with pytest.raises(Refused, match="queue"):
+        with closed_for("max_queues"):
             site.connect().call(command, destination="/topic/a", **headers)
     client, accepted = site.connect(), []
-    with pytest.raises(Refused, match="max_bytes"):
+    with closed_for("max_bytes"):
         eventually(lambda: accepted.append(client.publish("/queue/q", "x" * 50_000)))
     assert site.channel.ready("q") == len(accepted)
     site.api("PUT", "vhosts/{}", {"limits": {"max-connections": 1}})
-    with pytest.raises(Refused, match="^Bad CONNECT.*max_sessions"):
+    with closed_for("max_sessions"):
         site.connect()
 
 

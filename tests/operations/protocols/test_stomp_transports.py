@@ -253,7 +253,7 @@ def test_heartbeats(broker):
             return select.select([silent.socket], [], [], 0)[0]
 
         eventually(beat)
-        assert silent.wait_closed()["message"] == "timeout"
+        assert silent.wait_closed() is None
         beating.ping()
         without.ping()
         assert without.line_ends == 1  # the one after CONNECTED

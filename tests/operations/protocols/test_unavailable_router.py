@@ -11,13 +11,12 @@ import amqp_client
 import mqtt_client
 import stomp_client
 from cluster import eventually, fetch
-from mqtt_client import CONNACK, V3, V5, connect_packet
+from mqtt_client import V3, V5, connect_packet
 from tenant_checks import add_administrator
 
 pytestmark = pytest.mark.separate_processes
 
 HEADER = b"AMQP\0\0\x09\x01"
-UNAVAILABLE = {V3: 3, V5: 0x88}
 
 
 class Newcomers:
@@ -25,7 +24,7 @@ class Newcomers:
 
     def __init__(self, cluster):
         self.mqtt = [mqtt_client.Client(cluster.address(listener="mqtt"), None, version, connect=False)
-                     for version in UNAVAILABLE]
+                     for version in (V3, V5)]
         self.stomp = stomp_client.Client(cluster.address(listener="stomp"), connect=False)
         self.amqp10 = amqp10_client.Connection(cluster.address(listener="amqp"), open_now=False)
 
@@ -36,9 +35,9 @@ class Newcomers:
         self.amqp10.open(login=(user, password))
         assert self.amqp10.await_end().condition == "amqp:connection:forced"
         for client in self.mqtt:
-            assert client.receive(CONNACK).reason == UNAVAILABLE[client.version]
-        error = self.stomp.wait_closed()
-        assert error["message"] != "Bad CONNECT" and b"router" in error.body
+            client.wait_closed()
+            assert client.pending == []
+        assert self.stomp.wait_closed() is None
 
 
 def greeting(cluster):

@@ -12,9 +12,9 @@ PROGRAM = shutil.which("mosquitto") or shutil.which("mosquitto", path="/usr/sbin
 
 
 @contextlib.contextmanager
-def running_mosquitto(directory, more_settings=""):
+def running_mosquitto(directory, more_settings="", port=None):
     """Yields the host:port of a Mosquitto that admits everyone and stores nothing."""
-    port = reserve_port("127.0.0.1")
+    port = port or reserve_port("127.0.0.1")
     settings = directory / "mosquitto.conf"
     settings.write_text(f"listener {port} 127.0.0.1\nallow_anonymous true\nset_tcp_nodelay true\n"
                         "max_queued_messages 0\nqueue_qos0_messages true\nmax_inflight_messages 1000\n"

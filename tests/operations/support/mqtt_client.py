@@ -274,7 +274,8 @@ class Client:
 
     Sends CONNECT with the remaining arguments (see connect_packet), and asserts that the CONNACK, which is kept in
     `connack`, has the code `reason`. With `reason=None` any code is accepted, and with `connect=False` nothing is
-    sent. `client_id` defaults to a random one. `tls` is an SSLContext, and `preamble` is sent before its handshake.
+    sent. Raises Closed if there is no CONNACK. `client_id` defaults to a random one. `tls` is an SSLContext, and
+    `preamble` is sent before its handshake.
 
     Packets that arrive while a method waits for another type remain in `pending`, for later calls.
     """
@@ -295,7 +296,11 @@ class Client:
                 self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         if connect:
             self.send(connect_packet(version, self.client_id, **arguments))
-            self.connack = self.receive()
+            try:
+                self.connack = self.receive()
+            except Closed:
+                self.abort()
+                raise
             assert self.connack.type == CONNACK and reason in (None, self.connack.reason), self.connack
 
     def __enter__(self):

@@ -1,12 +1,13 @@
 """Connects MQTT clients to the routers of a Cluster, which may be recovering from a fault."""
 
+import contextlib
 import uuid
 
 import pytest
 
 from cluster import eventually
 from monitoring import Scrape
-from mqtt_client import Client
+from mqtt_client import Client, Closed
 
 
 @pytest.fixture
@@ -18,8 +19,8 @@ def name():
 def connect(cluster, client_id=None, router="r1", **arguments):
     """Connects, and retries while the broker is unavailable."""
     def attempt():
-        client = Client(cluster.address(router, "mqtt"), client_id, reason=None, **arguments)
-        return client if client.connack.reason == 0 else client.abort()
+        with contextlib.suppress(Closed):
+            return Client(cluster.address(router, "mqtt"), client_id, **arguments)
 
     return eventually(attempt)
 

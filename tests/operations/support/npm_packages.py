@@ -10,6 +10,12 @@ import pytest
 
 from cluster import SOURCE
 
+# A client for AMQP 1.0, and its dependencies.
+RHEA = [
+    ("rhea", "3.0.5", "Ye1gzqH9DoCGMTaSfLfGmDdoderMshyVU5rdFES+D3N1U5PASZcNCKqhWJJUOOj8INtdrIPOfDALrRcoRRL7jw=="),
+    ("debug", "4.4.3", "RGwwWnwQvkVfavKVt22FGLw+xYSdzARwm0ru6DhTVA3umU5hZc28V3kO4stgYryrTlLpuvgI9GiijltAjNbcqA=="),
+    ("ms", "2.1.3", "6FlzubTLZG3J2a/NVCAleEhjzq5oxgHyaCU9yYXvcLsvoVaHJq/s5xXI6/XXP6tz7R9xAOtHnSO/tXtF3WRTlA==")]
+
 
 def open_package(name, version, digest):
     """Returns a package's archive, whose paths start with "package/". `digest` is its SHA-512 in Base64."""

@@ -22,10 +22,6 @@ struct MqttOutput : PacketWriter {
 
 TEST(MqttPacketWriter, ReplacesReasonCodesThatAPacketDoesNotHave) {
   MqttOutput output(Version::k5);
-  output.refuse({Reason::kShuttingDown});
-  EXPECT_EQ(output.take(), "\x20\x03\x00\x88\x00"s);
-  output.disconnect({Reason::kServerUnavailable});
-  EXPECT_EQ(output.take(), "\xE0\x01\x89"s);
   output.ack_filters(Type::kSubAck, 1, "\x01\x88\x97", "");
   EXPECT_EQ(output.take(), "\x90\x06\x00\x01\x00\x01\x80\x97"s);
   output.ack_filters(Type::kUnsubAck, 1, "\x11\x88\x97", "");
@@ -34,11 +30,11 @@ TEST(MqttPacketWriter, ReplacesReasonCodesThatAPacketDoesNotHave) {
 
 TEST(MqttPacketWriter, SendsNoReasonsToVersion311) {
   MqttOutput output(Version::k311);
-  output.disconnect({Reason::kShuttingDown, "text"});
+  output.disconnect({Reason::kSessionTakenOver, "text"});
   output.refuse({Reason::kMalformedPacket, "text"});
   EXPECT_EQ(output.take(), "");
-  output.refuse({Reason::kShuttingDown, "text"});
-  EXPECT_EQ(output.take(), "\x20\x02\x00\x03"s);
+  output.refuse({Reason::kNotAuthorized, "text"});
+  EXPECT_EQ(output.take(), "\x20\x02\x00\x05"s);
   output.ack_filters(Type::kSubAck, 1, "\x02\x87", "text");
   EXPECT_EQ(output.take(), "\x90\x04\x00\x01\x02\x80"s);
 }
