@@ -9,7 +9,7 @@ import pytest
 
 import stomp_client
 from cluster import eventually
-from mqtt_client import V3, Client, Will
+from mqtt_client import V3, Client, Closed, Will
 from tenant_checks import add_administrator
 
 pytestmark = pytest.mark.slow
@@ -186,3 +186,22 @@ def test_routes_traces_and_consumers_name_topics(site):
     eventually(traced)
     assert {one["topic"] for one in events} == {"fw/1.2/url"}
     site.segue("trace", "--topic", "quiet/#", "--for", "1ms", code=3)
+
+
+def test_a_refusal_is_shown_although_the_device_gets_no_reason(site):
+    site.add_user("viewer", ".*")
+    site.add_user("pump", ".*")
+    site.connect("kept", "pump", **KEPT).disconnect()
+    site.cluster.api("PUT", "user-limits/pump/max-connections", {"value": 1})
+    first = site.connect("first", "pump")
+    for client_id in "kept", "new":
+        with pytest.raises(Closed):
+            site.connect(client_id, "pump", **KEPT)
+        assert "connection limit (1) is reached" in site.segue("mqtt", "show", client_id)
+        site.cluster.wait_for_log("r2", f"event=client_refused .*client={client_id} .*connection limit")
+    site.cluster.api("GET", "mqtt/%2F/clients/new", login=("viewer", "viewer"), status=404)
+    site.cluster.api("DELETE", "mqtt/%2F/clients/new", status=404)
+    site.segue("mqtt", "delete", "new", "--yes", code=1)
+    first.disconnect()
+    site.connect("kept", "pump", **KEPT).disconnect()
+    assert "limit" not in site.segue("mqtt", "show", "kept")

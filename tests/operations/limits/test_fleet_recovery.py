@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import random
 import re
 import select
@@ -15,7 +16,7 @@ import pytest
 from amqp_client import Connection
 from cluster import SOURCE, TIMEOUT, eventually
 from monitoring import Scrape
-from mqtt_client import CONNACK, V3, V5, Client, connect_packet, publish_packet
+from mqtt_client import CONNACK, V3, V5, Client, connect_packet, publish_packet, subscribe_packet, unsubscribe_packet
 from mqtt_routers import connect, keep, retained, send
 from tenant_checks import add_administrator, add_tenant, repeating
 
@@ -88,13 +89,71 @@ def test_retained_messages_arrive_although_every_page_is_late(make_cluster, tmp_
 
 def test_a_full_store_of_retained_messages_is_reported(make_cluster):
     cluster = make_cluster(nodes=1, mqtt=True, settings={"memory_limit": "64MiB"})
-    retain(cluster, [f"{'x' * 200}/{number}" for number in range(15_000)], b"x")
+    others = [f"devices/{number}/status" for number in range(100)]
+    retain(cluster, others + [f"devices/v1.2/{number}/{'x' * 200}" for number in range(15_000)], b"x")
     cluster.wait_for_log("n1", "WARN .*event=keys_full .*queue=amq.mqtt.retained")
-    eventually(lambda: "no memory for new retained topics" in cluster.segue("status"))
+    count = eventually(lambda: re.search(r"no memory for new retained topics.* match 'devices/v1.2/#' \(([\d,]+)\)\n",
+                                         cluster.segue("status")))[1]
     [queue] = eventually(lambda: cluster.get("attention")["items"])
     assert (queue["name"], queue["cause"]) == ("amq.mqtt.retained", "keys_full")
-    cluster.segue("queue", "purge", "amq.mqtt.retained")
+
+    asked = cluster.spawn("mqtt", "remove-retained", "devices/v1.2/#", stdin=subprocess.DEVNULL, stderr=subprocess.PIPE)
+    assert f"removes {count} retained messages" in asked.communicate()[1] and asked.returncode != 0
+    assert cluster.segue("mqtt", "remove-retained", "devices/v1.2/#", "--yes") == f"removed {count} retained messages\n"
     eventually(lambda: "retained" not in cluster.segue("status"))
+    assert retained(cluster, "#").keys() == set(others)
+
+
+@pytest.mark.not_sanitized("fills the catalog")
+@pytest.mark.parametrize("vhosts", [1, 2])
+def test_a_catalog_that_is_nearly_full_is_reported_before_it_refuses_anything(make_cluster, vhosts):
+    cluster = make_cluster(nodes=1, settings={"memory_limit": "128MiB"})
+    add_administrator(cluster)
+    cluster.api("PUT", "users/app", {"password": "app", "tags": "management"})
+    if vhosts == 2:
+        cluster.api("PUT", "vhosts/other", {})
+    for queue in "greedy", "modest":
+        cluster.api("PUT", f"queues/%2F/{queue}", {"durable": True})
+    keys, arguments = itertools.count(), {f"{number:024}": "x" * 24 for number in range(200)}
+
+    def alarms(**login):
+        return [one["reason"] for one in cluster.get("overview", **login)["alarms"] if one["resource"] == "catalog_full"]
+
+    while not alarms():
+        cluster.api("POST", "bindings/%2F/e/amq.topic/q/greedy", {"routing_key": str(next(keys)), "arguments": arguments})
+    assert re.search(r"nearly full.* 'greedy' in '/' \(\d.* MiB\), 'modest'", cluster.segue("status"))
+    assert "greedy" not in alarms(login=("app", "app"))[0]
+    cluster.api("DELETE", "queues/%2F/greedy")
+    eventually(lambda: not alarms())
+
+
+def test_ten_thousand_filters_fit_in_one_session(make_cluster):
+    with keep(make_cluster(nodes=1, mqtt=True), "hub") as hub:
+        filters = [f"homeassistant/sensor/{number}/".ljust(150, "x") for number in range(10_000)]
+        assert hub.subscribe(*filters[:5000], qos=1) + hub.subscribe(*filters[5000:], qos=1) == [1] * 10_000
+
+
+def test_pipelined_subscribes_share_their_syncs(make_cluster):
+    cluster = make_cluster(nodes=1, mqtt=True, slow_disks=True)
+    cluster.delay_syncs("n1", 0.01)
+    numbers, too_long = range(1, 1001), "x" * 300
+    topic_of = lambda number: too_long if number == 500 else f"d/{number}"
+
+    def exchange(packets):
+        """Returns the answers and the messages for two publishes that follow the packets."""
+        before = Scrape(cluster, "n1")("segue_node_fsync_duration_seconds_count")
+        hub.send(b"".join(packets) + publish_packet(V5, "d/1000") + publish_packet(V5, "d/1"))
+        answers = [hub.receive() for _ in numbers]
+        assert [answer.packet_id for answer in answers] == list(numbers)
+        assert Scrape(cluster, "n1")("segue_node_fsync_duration_seconds_count") - before < 200
+        return answers, [message.topic for message in hub.drain()]
+
+    with connect(cluster) as hub:
+        answers, received = exchange(subscribe_packet(V5, number, [(topic_of(number), 1)]) for number in numbers)
+        assert [one.packet_id for one in answers if one.reasons != [1] or one.properties] == [500]
+        assert received == ["d/1000", "d/1"]
+        answers, received = exchange(unsubscribe_packet(V5, number, [topic_of(number)]) for number in numbers)
+        assert [one.packet_id for one in answers if one.reasons != [0]] == [500] and received == []
 
 
 async def connect_slowly(address, source, think):

@@ -103,15 +103,20 @@ def fanout(name, alternate=None):
 
 # The recipe of the how-to
 
+def follow_recipe(site, user, exchange="amq.topic"):
+    page = (SOURCE / "docs/how-to/connect-mqtt-clients.md").read_text().replace(r"amq\.topic", re.escape(exchange))
+    values = dict(re.findall(r"^    (\w+)='(.*)'$", page, re.M))
+    rights = re.search(r'permission set pump-7 --configure "\$(\w+)" --write "\$(\w+)" --read "\$(\w+)"', page)
+    site.api("PUT", "permissions/{}/" + user, {right: values[name] for right, name in zip(RIGHTS, rights.groups())})
+    site.api("PUT", "topic-permissions/{}/" + user,
+             {"exchange": exchange, "write": values["topics"], "read": values["topics"]})
+
+
 @pytest.fixture
 def fleet(site):
     """Alice and Mallory have the rights of the how-to. Alice is offline, and one command waits for her."""
-    page = (SOURCE / "docs/how-to/connect-mqtt-clients.md").read_text()
-    names = re.search(r"\^\(amq\\\.topic\|mqtt-subscription-\{username\}[^\s'\"`]*", page)
-    topics = re.search(r"\^devices\\\.\{username\}[^\s'\"`]*", page)
-    assert names and topics, "the how-to lacks the patterns for one user per device"
     for user in ("alice", "mallory"):
-        site.grant(user, names[0], topics[0])
+        follow_recipe(site, user)
     alice = site.mqtt("alice", **KEPT)
     assert alice.subscribe("devices/alice/#", qos=1) == [1]
     alice.disconnect()
@@ -161,6 +166,28 @@ def test_a_dead_letter_with_a_permitted_key_reaches_no_other_topic(fleet):
                         (*FORGED, properties(headers={"CC": [FOREIGN_KEY], "BCC": [FOREIGN_KEY]})))
     assert watcher.message().payload == b"forged"
     check_alice(fleet)
+
+
+def test_the_recipe_protects_a_custom_exchange(site):
+    site.api("PUT", "exchanges/{}/iot", {"type": "topic", "durable": True})
+    follow_recipe(site, "mallory", "iot")
+    assert site.allows("mallory", queue(MALLORYS), spec.Queue.Bind(queue=MALLORYS, exchange="iot", routing_key=OWN_KEY))
+    assert not site.allows("mallory", spec.Exchange.Delete(exchange="iot"))
+
+
+@pytest.mark.not_sanitized("fills a part of the catalog")
+@pytest.mark.parametrize("destination", ["queue", "exchange"])
+def test_one_device_cannot_fill_the_catalog(fleet, destination):
+    terms = {"arguments": {f"{number:024}": "x" * 24 for number in range(1000)}}
+    channel = fleet.amqp("mallory").channel()
+    channel.call(queue(MALLORYS) if destination == "queue" else fanout(MALLORYS))
+    with pytest.raises(amqp_client.Closed, match="506 .*one MQTT session"):
+        for number in range(150):
+            terms["routing_key"] = f"{OWN_KEY}.{number}"
+            channel.call(spec.Queue.Bind(queue=MALLORYS, exchange="amq.topic", **terms) if destination == "queue"
+                         else spec.Exchange.Bind(destination=MALLORYS, source="amq.topic", **terms))
+    check_alice(fleet)
+    fleet.api("DELETE", "vhosts/{}")
 
 
 @pytest.mark.parametrize("session", [KEPT, KEPT | {"clean_start": True}, {}], ids=["resuming", "replacing", "clean"])
