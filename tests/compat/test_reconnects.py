@@ -3,7 +3,7 @@
 import pika
 
 import servers
-from cluster import SOURCE, eventually
+from cluster import SOURCE, TIMEOUT, eventually
 from mosquitto import running_mosquitto
 from ports import reserve_port
 from reconnecting_clients import ReconnectingClients
@@ -19,9 +19,9 @@ def test_clients_survive_a_restart_of_rabbitmq(tmp_path):
             connection.channel().queue_declare("rhea", durable=True)
         with ReconnectingClients(tmp_path / "clients", ports) as clients:
             clients.wait_until_working()
-            # RabbitMQ sends MQTT 5 clients a DISCONNECT, after which this one exits.
-            del clients.processes["mosquitto_sub"]
             broker.stop(0)
+            # RabbitMQ reports its shutdown as an error that ends this client. It does survive Segue's.
+            clients.processes.pop("rhea").wait(TIMEOUT)
             broker.start(0)
             clients.wait_until_working()
 
