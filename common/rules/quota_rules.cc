@@ -20,6 +20,8 @@ constexpr std::uint64_t kHeldPerFreeByte = 4;
 constexpr std::uint64_t kSmallVhostDivisor = 8;
 // Fits the 10,000 subscriptions that a session may have, if their filters have 150 bytes.
 constexpr std::uint64_t kMaxSessionBytes = 80 << 20;
+// Fits them if their filters have 30 bytes.
+constexpr std::uint64_t kMinSessionBytes = 48 << 20;
 
 /// Returns the memory of compiled policy patterns, which the length of their text does not show.
 std::uint64_t pattern_memory(Policies::Size size) {
@@ -116,9 +118,10 @@ Status check_memory_share(const CatalogState& state, const CatalogLimits& limits
 /// Keeps one device from using up the catalog, which it shares with the rest of its fleet.
 Status check_session_size(const CatalogState& state, const CatalogLimits& limits,
                           const ObjectCost& binding) {
-  const std::uint64_t limit = limits.memory_bytes == 0
-                                  ? kMaxSessionBytes
-                                  : std::min(kMaxSessionBytes, limits.memory_bytes / 2);
+  const std::uint64_t limit =
+      limits.memory_bytes == 0
+          ? kMaxSessionBytes
+          : std::clamp(limits.memory_bytes / 2, kMinSessionBytes, kMaxSessionBytes);
   if (!is_mqtt_session_queue(binding.queue) ||
       state.memory_of_queue(binding.vhost, binding.queue) + binding.bytes <= limit)
     return {};

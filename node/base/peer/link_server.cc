@@ -412,6 +412,7 @@ void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
                       !std::ranges::equal(state.shards(), state_.shards(), same_notice) ||
                       state.routers_size() != state_.routers_size() ||
                       state.blocked_reason() != state_.blocked_reason() ||
+                      state.has_little_memory() != state_.has_little_memory() ||
                       state.memory_shortage() != state_.memory_shortage();
   state_ = state;
   now_ = now;
