@@ -293,7 +293,7 @@ class MqttRemoveRetained final : public SessionCommand {
       const client::Result<std::uint64_t> found = scan(connection.admin(), Pass::kCount);
       if (!found) return report(console, action, found.error());
       if (*found == 0) return print_count(console, 0);
-      console.note(fmt::format("segue: this removes {} that match {}",
+      console.note(fmt::format("segue: this removes {} matching {}",
                                counted(*found, "retained message"), in_quotes(filter_)));
       if (!console.confirm("remove them")) return kExitRefused;
     }
@@ -367,8 +367,8 @@ std::vector<CommandEntry> mqtt_commands() {
        "  segue mqtt list pump- --json\n",
        make_command<MqttList>},
       {"mqtt show", "show an MQTT client's session, and why it receives nothing",
-       "Shows the connection, the will, the expiry, the backlog and up to 1,000 subscriptions. For "
-       "an offline client, it also shows why a router has last refused it. See "
+       "Shows the connection, the will, the expiry, the backlog and up to 1,000 subscriptions. It "
+       "also shows why a router has last refused the client. See "
        "docs/how-to/connect-mqtt-clients.md.\n\n"
        "Example:\n  segue mqtt show pump-7\n",
        make_command<MqttShow>},

@@ -56,8 +56,8 @@ std::string keys_full_reason(const v1::NodeDescription& node) {
 
 std::string catalog_full_reason(const v1::ClusterStatusOk& cluster) {
   const std::string text =
-      "the catalog is nearly full, after which new queues, bindings and MQTT sessions are refused. "
-      "Delete some, or raise memory_limit";
+      "the catalog is full or nearly full, so new queues, bindings and MQTT sessions may be "
+      "refused. Delete some, or raise memory_limit";
   std::vector<std::string> queues;
   for (const v1::QueueSize& one : cluster.largest_queues()) {
     queues.push_back(fmt::format("{} in {} ({})", in_quotes(one.queue(), kMaxTopicBytes),

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <map>
 #include <tuple>
 
@@ -66,7 +67,13 @@ Status add_refusal(RequestSender& session, MqttClient& client) {
   request.mutable_list_sessions()->set_mqtt_client(client.id);
   request.mutable_list_sessions()->set_all_routers(true);
   SEGUE_ASSIGN_OR_RETURN(reply, session.request(request));
-  if (reply.list_sessions_ok().has_refusal()) client.refusal = reply.list_sessions_ok().refusal();
+  if (!reply.list_sessions_ok().has_refusal()) return {};
+  const v1::MqttRefusal& refusal = reply.list_sessions_ok().refusal();
+  const auto refused_at = std::chrono::system_clock::now().time_since_epoch() -
+                          std::chrono::milliseconds(refusal.age_ms());
+  // A device is also refused while the router has not noticed that its old connection is dead.
+  if (!client.connection || refused_at > std::chrono::milliseconds(client.connection->opened_ms()))
+    client.refusal = refusal;
   return {};
 }
 
@@ -174,7 +181,7 @@ Result<std::optional<MqttClient>> find_mqtt_client(RequestSender& session, const
   } else if (client.queue) {
     SEGUE_RETURN_IF_ERROR(add_stored_subscriptions(session, client));
   }
-  if (!client.is_connected()) SEGUE_RETURN_IF_ERROR(add_refusal(session, client));
+  SEGUE_RETURN_IF_ERROR(add_refusal(session, client));
   if (!client.has_session() && !client.refusal) return std::optional<MqttClient>();
   return std::optional(std::move(client));
 }
@@ -199,6 +206,11 @@ MqttDiagnosis diagnose_mqtt_client(const MqttClient& client) {
   if (!client.has_session())
     return {"offline", "The client has no session. " + refusal_text(*client.refusal)};
   if (!client.is_connected()) return {"offline", offline_text(client)};
+  if (client.refusal) {
+    return {"refused_connection",
+            "The client may have lost the connection that is shown, and opened another one. " +
+                refusal_text(*client.refusal)};
+  }
   const v1::MqttConnection state =
       client.connection ? client.connection->mqtt() : v1::MqttConnection();
   for (const v1::MqttSubscription& subscription : client.subscriptions) {

@@ -21,7 +21,7 @@ struct MqttClient {
   std::optional<v1::SessionDescription> connection = {};
   /// Filled only by find_mqtt_client(), with at most 1,000.
   std::vector<v1::MqttSubscription> subscriptions = {};
-  /// Set only by find_mqtt_client(), and only for a client that is not connected.
+  /// Set only by find_mqtt_client(), and only if it is newer than `connection`.
   std::optional<v1::MqttRefusal> refusal = {};
 
   bool has_session() const { return queue || connection; }

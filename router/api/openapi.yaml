@@ -2604,8 +2604,8 @@ components:
           type: object
           properties:
             cause:
-              enum: [none, unavailable, offline, no_subscriptions, refused_subscription, suspended_subscription,
-                     not_acknowledging, backlog]
+              enum: [none, unavailable, offline, refused_connection, no_subscriptions, refused_subscription,
+                     suspended_subscription, not_acknowledging, backlog]
             text: {type: string, description: "The wording may change."}
     TopicQuery:
       type: object

@@ -53,6 +53,13 @@ struct Services : WireServices {
   /// The newest retained copy that awaits its outcome, by virtual host and topic. Only its message
   /// may be repeated, or the topic's value would go back. See MessageSender.
   std::map<std::string, const void*> newest_copies;
+  struct WillTopic {
+    std::size_t wills = 0;
+    std::uint64_t client_messages = 0;  // the retained ones that clients have sent to the topic
+  };
+  /// The topics of the retained wills that are being published or retried. See Wills.
+  std::map<std::pair<std::string, std::string>, WillTopic>
+      will_topics;  // by virtual host and topic
 };
 
 /// Returns what is still full, if a publish was refused for a lack of space that has not ended.

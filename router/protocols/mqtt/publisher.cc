@@ -83,6 +83,10 @@ Step Publisher::publish(Publish& packet) {
     const BodyView body = context_.socket.input().body(packet.payload);
     reply.seqs = sender_.send(header, packet.topic, body, /*needs_sync=*/packet.qos > 0);
     if (packet.qos > 0) unanswered_.add(reply.seqs);
+    if (auto& topics = context_.services.will_topics; packet.retain && !topics.empty()) {
+      const auto topic = topics.find({context_.client.vhost, std::string(packet.topic)});
+      if (topic != topics.end()) ++topic->second.client_messages;
+    }
   }
   if (packet.qos > 0) replies_.push_back(std::move(reply));
   return Step::kDone;

@@ -374,8 +374,10 @@ void Subscriber::open_session_queue() {
   // Only a kept session needs to remember its shared subscriptions.
   if (is_shared_filter(entry().filter) && !queue_.is_durable()) return add_subscription();
   queue_.ensure([this](const Outcome& outcome) {
-    if (is_error(outcome.reason)) return end_filter(outcome);
-    bind_session_queue();
+    if (!is_error(outcome.reason)) return bind_session_queue();
+    // Without its queue, the client receives nothing, and would not try again by itself.
+    if (outcome.is_retryable) context_.fail(outcome);
+    end_filter(outcome);
   });
 }
 

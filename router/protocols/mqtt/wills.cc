@@ -72,6 +72,15 @@ void Wills::release(const Pending& pending) {
   const std::string& vhost = pending.client.vhost;
   bytes_ -= pending.will.memory_bytes();
   if ((bytes_by_vhost_.at(vhost) -= pending.will.memory_bytes()) == 0) bytes_by_vhost_.erase(vhost);
+  if (!pending.client_messages) return;
+  const auto topic = services_.will_topics.find({vhost, pending.will.topic});
+  if (--topic->second.wills == 0) services_.will_topics.erase(topic);
+}
+
+bool Wills::is_outdated(const Pending& pending) const {
+  return pending.client_messages &&
+         services_.will_topics.at({pending.client.vhost, pending.will.topic}).client_messages !=
+             *pending.client_messages;
 }
 
 void Wills::make_due(Pending pending) {
@@ -129,6 +138,9 @@ void Wills::on_tick() {
     Pending pending = take_waiting(timers_.begin()->second);
     if (!pending.failure) {
       make_due(std::move(pending));
+    } else if (is_outdated(pending)) {
+      report_failure(pending.client, "a newer message was retained on its topic before the retry");
+      release(pending);
     } else if (now < pending.give_up_at && running_.size() < kMaxRunningWills / 2 &&
                !lasting_shortage(services_, pending.client.vhost, *pending.failure)) {
       start(std::move(pending));  // the other half is kept for first attempts
@@ -185,6 +197,11 @@ void Wills::start(Pending pending) {
     const TimeoutsConfig& timeouts = services_.config.timeouts;
     pending.give_up_at = services_.time.now + timeouts.producer_deduplication * 9 / 10 -
                          timeouts.shard_unavailable_timeout;
+    if (will.retain) {
+      Services::WillTopic& topic = services_.will_topics[{pending.client.vhost, will.topic}];
+      ++topic.wills;
+      pending.client_messages = topic.client_messages;
+    }
   }
   auto courier = std::make_unique<Courier>(services_, std::move(job),
                                            [this, number] { woken_.push_back(number); });

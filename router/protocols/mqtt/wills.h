@@ -35,7 +35,8 @@ struct Will {
 /// may be what ends the connection. Wills are kept only in memory.
 ///
 /// A will that meets a lack of space or an unavailable node is retried under the same producer id,
-/// for as long as the shards can recognize it as a duplicate. Not thread-safe.
+/// for as long as the shards can recognize it as a duplicate. A retained will is not retried over a
+/// newer value, such as that of its device under a new client id. Not thread-safe.
 class Wills {
  public:
   /// Calls `on_finished` when is_publishing() ends for a will.
@@ -65,6 +66,8 @@ class Wills {
     TimePoint due_at;
     TimePoint give_up_at = TimePoint::max();  // set by the first attempt
     std::optional<Outcome> failure = {};      // of the latest attempt
+    /// Services::WillTopic::client_messages at the first attempt of a retained will.
+    std::optional<std::uint64_t> client_messages = {};
   };
   struct Running {
     Pending pending;
@@ -79,6 +82,8 @@ class Wills {
   Pending take_running(std::uint64_t number);
   /// Frees the memory of a will that has ended.
   void release(const Pending& pending);
+  /// Returns true if a client has retained a message on the will's topic since its first attempt.
+  bool is_outdated(const Pending& pending) const;
   void make_due(Pending pending);
   void start(Pending pending);
   /// Ends an attempt.

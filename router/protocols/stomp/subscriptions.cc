@@ -263,8 +263,8 @@ void Subscriptions::on_cancelled(const v1::ConsumerCancelled& notice) {
                "delivery acknowledgement on channel 1 timed out. " + notice.reason().text()));
   }
   if (std::exchange(found->second.cancelling, true)) return;
-  // The client did not name the queue, so only the end of its connection shows it the loss.
-  if (notice.reason().cause().reason() == Cause::QUEUE_RESTARTED)
+  // The client subscribes again only after the end of its connection.
+  if (is_retryable(code_from_number(notice.reason().code()), notice.reason().cause()))
     return context_.fail(notice.reason());
   const std::string_view name = found->second.name;
   std::string header;

@@ -83,9 +83,9 @@ class Vhost:
                                    password=password or user, **arguments))
         return self.clients[-1]
 
-    def refusal(self, user, **arguments):
+    def refusal(self, user, client_id=None, **arguments):
         """Asserts that a CONNECT gets no answer. Returns the explanation that an operator sees."""
-        client_id = f"refused{next(NUMBERS)}"
+        client_id = client_id or f"refused{next(NUMBERS)}"
         with pytest.raises(Closed):
             self.connect(user, client_id, **arguments)
         return self.broker.get(f"mqtt/{self.name}/clients/{client_id}")["diagnosis"]["text"]
@@ -238,8 +238,9 @@ def test_a_correct_login_waits_behind_guesses(broker):
 def test_connection_limits_of_users_and_virtual_hosts(broker, vhost):
     user = vhost.add_user()
     broker.api("PUT", f"user-limits/{user}/max-connections", {"value": 1})
-    first = vhost.connect(user)
+    first = vhost.connect(user, "first")
     assert "connection limit (1)" in vhost.refusal(user)
+    assert "connection limit (1)" in vhost.refusal(user, client_id="first")
     vhost.limit(max_connections=2)
     vhost.connect("ann")
     assert "max_sessions" in vhost.refusal("bob")
@@ -252,8 +253,9 @@ def test_quotas_of_queues_and_bindings(vhost):
     first = vhost.connect("ann", **KEPT)
     assert first.subscribe("a", "b", "c", "$share/g/a", qos=1) == [1, 1, QUOTA_EXCEEDED, QUOTA_EXCEEDED]
     assert "max_queues" in vhost.refusal("ann", **KEPT)
+    with pytest.raises(Closed):
+        vhost.connect("ann").subscribe("a")
     second = vhost.connect("ann")
-    assert second.subscribe("a") == [QUOTA_EXCEEDED]
     assert publish(second, "a") == 0 and first.message().topic == "a"
     # The internal queues are created even so.
     assert publish(first, "unsubscribed", qos=2, retain=True) == 0

@@ -123,6 +123,21 @@ def test_a_will_is_published_once_the_disk_has_space(on_disks, full_node):  # no
 
 
 @pytest.mark.not_sanitized("fills a disk")
+def test_a_retried_will_does_not_replace_the_status_of_a_device_with_a_new_client_id(on_disks):  # noqa: F811
+    cluster = on_disks(60, mqtt=True)
+    old = device(cluster, "pump")
+    old.publish("status/pump", "online", qos=1, retain=True)
+    with full_disk(cluster, "n1"):
+        old.abort()
+        eventually(lambda: connection_count(cluster, "r1") == 0)
+        new = Client(cluster.address(listener="mqtt"))
+        new.send_publish("status/pump", "online", retain=True)
+        eventually(lambda: failed_wills(cluster) == 1)
+    eventually(lambda: not cluster.get("nodes/n1")["disk_free_alarm"])
+    assert retained(cluster, "status/pump") == {"status/pump": "online"}
+
+
+@pytest.mark.not_sanitized("fills a disk")
 def test_a_will_is_dropped_before_the_deduplication_window_ends(on_disks):  # noqa: F811
     timeouts = {"producer_deduplication": "4s", "shard_unavailable_timeout": "1s"}
     cluster = on_disks(60, mqtt=True, settings={"timeouts": timeouts})
