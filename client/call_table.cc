@@ -18,7 +18,7 @@ void CallTable::add(Call call) {
   calls_.emplace(id, std::move(call));
 }
 
-void CallTable::poll(TimePoint now) {
+void CallTable::poll(TimePoint now, bool may_start) {
   if (replies_ == nullptr) return;
   take_replies();
   while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
@@ -30,7 +30,7 @@ void CallTable::poll(TimePoint now) {
                            : "the request could not be sent in time, and will not be sent"});
   }
   if (consumers_.is_active(*replies_)) {
-    publish_waiting();
+    if (may_start) publish_waiting();
   } else if (const std::optional<Error> reason = replies_->cancelled()) {
     while (!calls_.empty()) complete(calls_.begin()->first, *reason);
   }
@@ -70,7 +70,7 @@ void CallTable::publish_waiting() {
 void CallTable::end_session() {
   if (replies_ == nullptr) return;
   take_replies();
-  while (!calls_.empty() && calls_.begin()->first <= last_published_) {
+  while (awaits_reply()) {
     complete(calls_.begin()->first,
              Error{ErrorCode::kDisconnected,
                    {},

@@ -37,7 +37,10 @@ class CallTable {
   /// Queues a call, whose request a later poll() publishes. Requires that open() was called.
   void add(Call call);
   /// Takes the replies that have arrived, and publishes or expires the other calls.
-  void poll(TimePoint now);
+  /// Keeps new calls waiting unless `may_start` is set.
+  void poll(TimePoint now, bool may_start);
+  /// Returns true if a call that was published has no reply yet.
+  bool awaits_reply() const { return !calls_.empty() && calls_.begin()->first <= last_published_; }
   /// Fails the calls that were published, because their reply queue is gone with the session.
   void end_session();
   std::optional<TimePoint> deadline() const;

@@ -16,6 +16,8 @@ namespace {
 // Limits how many frames are received before the I/O thread attends to its other work.
 constexpr int kMaxFramesPerIteration = 256;
 
+constexpr Duration kDepartureCheckInterval = std::chrono::milliseconds(20);
+
 // The longest heartbeat interval that a router accepts.
 constexpr std::chrono::milliseconds kMaxHeartbeat = std::chrono::minutes(10);
 
@@ -174,9 +176,15 @@ void ConnectionCore::poll(TimePoint now) {
   for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
   congested_.store(session_.congested(now), std::memory_order_relaxed);
   if (!congested_) requests_.expire(now);
-  calls_.poll(now);
+  departure_.poll(now);
+  calls_.poll(now, /*may_start=*/!departure_.defers_work());
   session_.poll(now);
-  if (session_.failure()) lose_session(Error(*session_.failure()), now);
+  if (session_.failure()) {
+    lose_session(Error(*session_.failure()), now);
+  } else if (departure_.is_complete()) {
+    session_.send_close();
+    lose_session(Error{ErrorCode::kConnectionForced, {}, departure_.reason()}, now);
+  }
   if (session_.phase() != Session::Phase::kReady) try_router(now);
 }
 
@@ -224,7 +232,12 @@ void ConnectionCore::try_router(TimePoint now) {
 
 void ConnectionCore::lose_session(const Error& reason, TimePoint now) {
   const bool was_ready = session_.phase() == Session::Phase::kReady;
-  if (was_ready) policy_.session_ended(now - session_began_);
+  if (departure_.deadline()) {
+    policy_.session_moved();
+  } else if (was_ready) {
+    policy_.session_ended(now - session_began_);
+  }
+  departure_.reset();
   transport_->disconnect();
   requests_.set_connection_error(reason.to_string());
   {
@@ -251,6 +264,10 @@ TimePoint ConnectionCore::deadline(TimePoint now) const {
   TimePoint until = session_.deadline(now);
   if (const auto due = requests_.deadline(); due && !congested_) until = std::min(until, *due);
   if (const auto due = calls_.deadline()) until = std::min(until, *due);
+  if (const auto due = departure_.deadline()) {
+    // The application's last ack can come between the checks of one poll(), and wake nobody again.
+    until = std::min({until, *due, now + kDepartureCheckInterval});
+  }
   if (session_.phase() != Session::Phase::kReady) {
     const TimePoint next = !attempt_ ? now
                            : session_.phase() == Session::Phase::kHello
@@ -282,6 +299,10 @@ void ConnectionCore::on_ready(const v1::HelloOk& hello) {
                          hello.server_version(), attempt_->router, hello.max_message_bytes()};
   }
   set_state(ConnectionState::kConnected, std::nullopt);
+}
+
+void ConnectionCore::on_reconnect(const v1::Reconnect& request) {
+  departure_.begin(request, clock_.now());
 }
 
 void ConnectionCore::on_blocked(const v1::Blocked& blocked) {

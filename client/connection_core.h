@@ -12,6 +12,7 @@
 
 #include "client/call_table.h"
 #include "client/consumer_set.h"
+#include "client/departure.h"
 #include "client/link/fork_safety.h"
 #include "client/link/io_mailbox.h"
 #include "client/link/io_thread.h"
@@ -102,6 +103,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   TimePoint deadline(TimePoint now) const;
   void set_state(ConnectionState state, const std::optional<Error>& reason);
   void on_ready(const v1::HelloOk& hello) override;
+  void on_reconnect(const v1::Reconnect& request) override;
   void on_blocked(const v1::Blocked& blocked) override;
   void on_unblocked(const v1::Unblocked& unblocked) override;
   void report_blocked();
@@ -118,6 +120,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   RequestTable requests_;
   ConsumerSet consumers_;
   CallTable calls_;
+  Departure departure_{{window_, publishes_, requests_, consumers_, calls_}};
   Session session_;
   ReconnectPolicy policy_;
   std::unique_ptr<RouterTransport> transport_;

@@ -50,7 +50,7 @@ Result<Deliveries> ConsumerCore::next_batch(std::size_t max, std::chrono::millis
   std::unique_lock lock(mutex_);
   wait_for_delivery(lock, timeout);
   if (stopped_) return Error{ErrorCode::kClosed, queue_, "the consumer is closed"};
-  if (buffer_.empty()) {
+  if (!has_available()) {
     if (ended_) return *ended_;
     if (std::exchange(descriptor_is_readable_, false)) descriptor_->clear();
     const std::string source = queue_.empty() ? "" : fmt::format(" from queue '{}'", queue_);
@@ -68,7 +68,7 @@ void ConsumerCore::wait_for_delivery(std::unique_lock<std::mutex>& lock,
   std::optional<TimePoint> deadline;  // unset until needed, to spare a busy consumer the clock
   for (bool timed_out = false; !stopped_;) {
     drop_requeued();
-    if (!buffer_.empty()) {
+    if (has_available()) {
       if (buffer_.front().frame != nullptr) return;
       buffer_.pop_front();
       lock.unlock();
@@ -85,7 +85,7 @@ void ConsumerCore::wait_for_delivery(std::unique_lock<std::mutex>& lock,
 }
 
 void ConsumerCore::note_waiting(std::unique_lock<std::mutex>& lock) {
-  if (!window_) return;
+  if (!window_ || withholds_) return;
   window_->on_waiting();
   if (!window_->is_too_small()) return;
   mark_dirty(lock, /*urgent=*/true);
@@ -101,7 +101,11 @@ Deliveries ConsumerCore::pop(std::size_t max) {
   if (const auto offset = front.frame->offset(front.next - 1); offset && !options_.no_ack)
     next_offset_ = *offset + 1;
   buffered_messages_ -= count;
-  if (window_) window_->on_taken({front.frame->tag(first), front.frame->tag(front.next - 1)});
+  if (!options_.no_ack) {
+    const NumberRange tags{front.frame->tag(first), front.frame->tag(front.next - 1)};
+    held_.add(tags);
+    if (window_) window_->on_taken(tags);
+  }
   if (front.next == front.end) {
     buffered_bytes_ -= front.frame->body_bytes();
     buffer_.pop_front();
@@ -172,8 +176,9 @@ void ConsumerCore::settle(std::uint64_t session, const SettledRange& range) {
 }
 
 void ConsumerCore::note_settled(const SettledRange& range) {
-  if (window_ && range.outcome != v1::OUTCOME_EXTEND)
-    window_->on_settled({range.first, range.last});
+  if (range.outcome == v1::OUTCOME_EXTEND) return;
+  held_.remove({range.first, range.last});
+  if (window_) window_->on_settled({range.first, range.last});
 }
 
 void ConsumerCore::release_buffered(std::size_t kept) {
@@ -216,10 +221,13 @@ std::future<Status> ConsumerCore::settle_confirmed(std::uint64_t session,
     return future;
   }
   if (std::unique_lock lock(mutex_); window_ && session == session_) {
-    note_settled(range);
+    window_->on_settled({range.first, range.last});
     mark_dirty(lock, /*urgent=*/false);
   }
   const bool posted = mailbox_->post([self = shared_from_this(), session, range, done] {
+    // Only now, because the connection must not move before it has sent this settlement.
+    if (const std::lock_guard lock(self->mutex_); session == self->session_)
+      self->held_.remove({range.first, range.last});
     self->owner_->settle_confirmed(self->number_, session, range, done);
   });
   if (!posted) done->set_value(Error{ErrorCode::kClosed, queue_, "the connection is closed"});
@@ -265,7 +273,38 @@ void ConsumerCore::restart(std::uint64_t session, std::uint64_t number) {
   last_tag_ = received_due_ = received_reported_ = 0;
   unreported_bytes_ = 0;
   settled_.clear();
+  held_ = {};
+  withholds_ = false;
   if (window_) window_.emplace();
+}
+
+void ConsumerCore::withhold(bool withholds) {
+  std::unique_lock lock(mutex_);
+  withholds_ = withholds && !options_.no_ack;
+  lock.unlock();
+  if (!withholds) notify_ready();
+}
+
+void ConsumerCore::release_withheld() {
+  std::unique_lock lock(mutex_);
+  if (!withholds_ || next_offset_ || buffer_.empty()) return;
+  release_buffered(0);
+  mark_dirty(lock, /*urgent=*/true);
+}
+
+bool ConsumerCore::has_jobs() const {
+  const std::lock_guard lock(mutex_);
+  return !held_.empty();
+}
+
+bool ConsumerCore::has_unsent() const {
+  const std::lock_guard lock(mutex_);
+  return !settled_.empty();
+}
+
+void ConsumerCore::note_fetched(std::uint64_t tag) {
+  const std::lock_guard lock(mutex_);
+  if (!options_.no_ack) held_.add({tag, tag});
 }
 
 void ConsumerCore::report_gap() {

@@ -98,6 +98,18 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   /// Drops the buffered deliveries and fails waiting calls, because the connection has closed.
   void close(const Error& reason);
 
+  /// Withholds the buffered and further deliveries from the application, or hands them out again.
+  /// Has no effect with no_ack, where the buffer has the only copy. restart() ends it.
+  void withhold(bool withholds);
+  /// Releases the withheld deliveries. Keeps those of a stream, which would not deliver them again.
+  void release_withheld();
+  /// Returns true if the application has taken a delivery in this session, and not settled it.
+  bool has_jobs() const;
+  /// Returns true if take_outgoing() has settlements to return.
+  bool has_unsent() const;
+  /// Records a delivery that Get has handed to the application.
+  void note_fetched(std::uint64_t tag);
+
   struct Window {
     std::uint32_t size;
     std::optional<TimePoint> deadline;  // when to call update_window() again at the latest
@@ -148,7 +160,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   /// Records that the I/O thread has work. Releases the lock.
   void mark_dirty(std::unique_lock<std::mutex>& lock, bool urgent);
   void run_handler();
-  bool is_ready_locked() const { return !stopped_ && (ended_ || !buffer_.empty()); }
+  bool has_available() const { return !buffer_.empty() && !withholds_; }
+  bool is_ready_locked() const { return !stopped_ && (ended_ || has_available()); }
   /// Wakes the waiting threads and the poller. Requires that the lock is not held.
   void notify_ready();
   void signal_descriptor();
@@ -179,6 +192,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::uint64_t received_reported_ = 0;
   std::uint64_t unreported_bytes_ = 0;
   SettleCollector settled_;
+  RangeSet held_;  // the tags that the application has taken and not settled
+  bool withholds_ = false;
   bool dirty_ = false;  // true while acks or flow control updates wait for the I/O thread
   bool urgent_ = false;
   // When the I/O thread first saw `dirty_` set. Limits how long acks are held back for batching.

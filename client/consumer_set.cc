@@ -189,6 +189,7 @@ void ConsumerSet::retry_later(Subscriptions::iterator at) {
   entry.key() = ++last_number_;
   entry.mapped().core->restart(session_, last_number_);
   entry.mapped().state = Subscription::State::kBackingOff;
+  entry.mapped().is_paused = false;
   subscriptions_.insert(std::move(entry));
   set_timer(last_number_, now_ + kResubscribeBackoff);
 }
@@ -259,7 +260,8 @@ void ConsumerSet::set_prefetch(ConsumerCore& consumer, std::uint32_t messages, s
   consumer.fix_prefetch(messages);
   at->second.prefetch_bytes = bytes;
   // Without a subscription, the next Consume request has the new limits.
-  if (session_ == 0 || at->second.state == Subscription::State::kBackingOff)
+  // Those of a paused one are sent when it resumes.
+  if (session_ == 0 || at->second.state == Subscription::State::kBackingOff || at->second.is_paused)
     return done->set_value({});
   submit(qos_request(at->first, messages, bytes), now + request_timeout_,
          [done](const Result<v1::Reply>& reply) {
@@ -271,6 +273,7 @@ void ConsumerSet::adjust_window(std::uint64_t number, TimePoint now) {
   const auto at = subscriptions_.find(number);
   if (at == subscriptions_.end() || at->second.state != Subscription::State::kActive) return;
   Subscription& subscription = at->second;
+  if (subscription.is_paused) return;
   const std::optional<ConsumerCore::Window> window = subscription.core->update_window(now);
   if (!window) return;
   if (std::exchange(subscription.window_timer, window->deadline) != window->deadline &&
@@ -305,6 +308,47 @@ void ConsumerSet::on_resize_reply(std::uint64_t number, std::uint32_t size, Time
   adjust_window(number, now_);
 }
 
+// ---- pausing
+
+void ConsumerSet::pause(const google::protobuf::RepeatedField<std::uint64_t>& numbers) {
+  for (const std::uint64_t number : numbers) {
+    const auto at = subscriptions_.find(number);
+    if (at == subscriptions_.end() || std::exchange(at->second.is_paused, true)) continue;
+    send_pause(number, at->second);
+  }
+}
+
+void ConsumerSet::resume() {
+  for (auto& [number, subscription] : subscriptions_) {
+    if (std::exchange(subscription.is_paused, false)) send_pause(number, subscription);
+  }
+}
+
+void ConsumerSet::send_pause(std::uint64_t number, Subscription& subscription) {
+  subscription.core->withhold(subscription.is_paused);
+  subscription.sent_prefetch = subscription.core->prefetch();
+  v1::Request request =
+      qos_request(number, subscription.sent_prefetch, subscription.prefetch_bytes);
+  request.mutable_qos()->set_paused(subscription.is_paused);
+  // The reply follows the last delivery, so no newer message overtakes the released ones.
+  submit(std::move(request), now_ + request_timeout_,
+         [core = subscription.core](const Result<v1::Reply>& reply) {
+           if (reply) core->release_withheld();
+         });
+}
+
+bool ConsumerSet::has_jobs() const {
+  return polled_->has_jobs() || std::ranges::any_of(subscriptions_, [](const auto& entry) {
+           return entry.second.core->has_jobs();
+         });
+}
+
+bool ConsumerSet::is_settling() const {
+  return !unsent_.empty() || !unanswered_.empty() || polled_->has_unsent() ||
+         std::ranges::any_of(subscriptions_,
+                             [](const auto& entry) { return entry.second.core->has_unsent(); });
+}
+
 // ---- sessions
 
 void ConsumerSet::begin_session(std::uint64_t session, Duration heartbeat, TimePoint now) {
@@ -325,6 +369,7 @@ void ConsumerSet::end_session(const Error& reason) {
   mailbox_->set_session(0);
   for (auto& [number, subscription] : subscriptions_) {
     subscription.core->restart(0, number);
+    subscription.is_paused = false;
     subscription.state = Subscription::State::kSubscribing;
     // A subscribe() call that is still waiting must be able to time out before the reconnect.
     if (subscription.first_reply) set_timer(number, subscription.deadline);
@@ -380,6 +425,7 @@ Result<std::optional<Delivery>> ConsumerSet::polled(const v1::GetOk& reply,
     core = make_polled(no_ack);
     core->restart(session_, reply.consumer());
   }
+  core->note_fetched(reply.tag());
   IncomingDeliver deliver;
   // A no_ack delivery has no tag, so use a placeholder.
   deliver.first_tag = no_ack ? 1 : reply.tag();

@@ -44,6 +44,15 @@ class ConsumerSet final : public ConsumerOwner {
   /// session ends.
   void flush(Done done);
 
+  /// Starts no further job on the consumers with these numbers, and releases their buffered
+  /// deliveries. That lasts until resume(), or until the session ends.
+  void pause(const google::protobuf::RepeatedField<std::uint64_t>& numbers);
+  void resume();
+  /// Returns true while the application holds a delivery that it has not settled.
+  bool has_jobs() const;
+  /// Returns true while a settlement has not been sent, or awaits its confirmation.
+  bool is_settling() const;
+
   /// Sets the time for the calls that do not take one.
   void set_now(TimePoint now) { now_ = now; }
   void begin_session(std::uint64_t session, Duration heartbeat, TimePoint now);
@@ -82,6 +91,7 @@ class ConsumerSet final : public ConsumerOwner {
     std::uint32_t sent_prefetch = 0;
     std::uint64_t prefetch_bytes = 0;
     bool is_resizing = false;  // a Qos request for the prefetch window is in flight
+    bool is_paused = false;
     std::optional<TimePoint> window_timer;
   };
   using Subscriptions = std::map<std::uint64_t, Subscription>;  // by the consumer's number
@@ -99,6 +109,8 @@ class ConsumerSet final : public ConsumerOwner {
   /// Sends the size of a consumer's prefetch window to the broker, if it has changed.
   void adjust_window(std::uint64_t number, TimePoint now);
   void on_resize_reply(std::uint64_t number, std::uint32_t size, TimePoint sent_at, bool succeeded);
+  /// Tells the broker whether the subscription is paused, and its current limits.
+  void send_pause(std::uint64_t number, Subscription& subscription);
   /// Returns a consumer for the deliveries that Get fetches.
   std::shared_ptr<ConsumerCore> make_polled(bool no_ack);
   /// Sends a request that applies only to the current session. `done` may be empty.

@@ -13,6 +13,11 @@ std::future<Result<v1::Reply>> call_async(Admin& admin, v1::Request request) {
   return send_request<v1::Reply>(ConnectionCore::of(admin), std::move(request), std::identity());
 }
 
+Result<std::uint64_t> publish_serialized(Admin& admin, std::string_view header,
+                                         std::string_view body) {
+  return ConnectionCore::of(admin).window().publish(header, body, /*may_wait=*/true);
+}
+
 Status run_listing(Admin& admin, const std::function<segue::Status(RequestSender&)>& list,
                    std::set<std::string>* missing_routers) {
   // A segue::Status cannot express every error of the client library, so the original is kept.

@@ -23,6 +23,10 @@ Result<v1::Reply> call(Admin& admin, v1::Request request);
 /// Like call(), but returns at once, so that many requests can be in flight.
 std::future<Result<v1::Reply>> call_async(Admin& admin, v1::Request request);
 
+/// Like Publisher::publish() on the connection of `admin`, but takes a serialized MessageHeader.
+Result<std::uint64_t> publish_serialized(Admin& admin, std::string_view header,
+                                         std::string_view body);
+
 /// Runs `list`, which uses the functions of common/proto_helpers/listing.h, on the connection of
 /// `admin`. Returns the error of the request that failed, if any. Requires that the visitors return
 /// no error. Adds the routers that did not answer to `missing_routers`, unless that is null.

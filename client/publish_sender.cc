@@ -47,6 +47,7 @@ void PublishSender::begin_session(const v1::HelloOk& limits) {
       limits.max_message_bytes() == 0 ? kUnlimited : limits.max_message_bytes(), max_frame_bytes_);
   window_.set_max_message_bytes(max_message_bytes_);
   send_from_ = 0;
+  stop_at_ = kUnlimited;
   for (auto& [seq, batch] : batches_) batch->mark_unsent();
 }
 
@@ -67,7 +68,7 @@ std::uint64_t PublishSender::settled_below() const {
 void PublishSender::poll(TimePoint now, LinkWriter& writer) {
   deadline_.reset();
   if (!in_session_) return;
-  take_batches(now);
+  if (next_unseen_seq_ < stop_at_) take_batches(now);
   for (auto at = batches_.lower_bound(send_from_); at != batches_.end() && writer.ok();) {
     PublishBatch& batch = *at->second;
     ++at;  // advance first: rejecting an oversized message may erase the batch

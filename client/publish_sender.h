@@ -34,6 +34,11 @@ class PublishSender {
 
   /// Sends as many messages as the credit and limits allow.
   void poll(TimePoint now, LinkWriter& writer);
+  /// Makes poll() take no further batch once it has taken the messages below `seq`, so that the
+  /// confirms can catch up. A new session ends that, and so does a call with UINT64_MAX.
+  void stop_at(std::uint64_t seq) { stop_at_ = seq; }
+  /// Returns true if the messages below that limit are all confirmed or rejected.
+  bool has_stopped() const { return batches_.empty() && next_unseen_seq_ >= stop_at_; }
   /// Returns the time by which poll() must be called again, or nullopt if no timer is pending.
   std::optional<TimePoint> deadline() const { return deadline_; }
 
@@ -72,6 +77,7 @@ class PublishSender {
   std::uint64_t sent_before_ = 0;   // highest sequence number sent before the last reconnect
   std::uint64_t granted_ = 0;       // total publish credit granted in this session, in bytes
   std::uint64_t spent_ = 0;
+  std::uint64_t stop_at_ = UINT64_MAX;
   std::uint64_t initial_credit_ = 0;
   std::uint64_t max_in_flight_ = 0;
   std::uint64_t outstanding_ = 0;  // messages sent in this session and still unconfirmed

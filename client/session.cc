@@ -27,6 +27,7 @@ void Session::begin(RouterTransport& transport, std::uint64_t epoch, TimePoint n
   hello->set_vhost(options_.vhost);
   hello->set_accepts_window(true);
   hello->set_accepts_login_heartbeats(true);
+  hello->set_accepts_reconnect(true);
   hello->set_accepts_no_catalog(options_.accepts_no_catalog);
   hello->set_user(options_.user);
   try {
@@ -118,6 +119,9 @@ void Session::dispatch(IncomingFrame& frame, const WireMessage& message, TimePoi
       break;
     case v1::RouterFrame::kUnblocked:
       parts_.events.on_unblocked(body.unblocked());
+      break;
+    case v1::RouterFrame::kReconnect:
+      parts_.events.on_reconnect(body.reconnect());
       break;
     case v1::RouterFrame::kHelloOk:
       fail(ErrorCode::kFrameError, "the router sent a second HelloOk");

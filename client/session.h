@@ -19,6 +19,7 @@ class SessionEvents {
  public:
   virtual ~SessionEvents() = default;
   virtual void on_ready(const v1::HelloOk& hello) = 0;
+  virtual void on_reconnect(const v1::Reconnect& request) = 0;
   virtual void on_blocked(const v1::Blocked& blocked) = 0;
   virtual void on_unblocked(const v1::Unblocked& unblocked) = 0;
 };

@@ -36,6 +36,8 @@ class ReconnectPolicy {
   /// Reports that a session ended after `uptime`. The same router is retried first, because usually
   /// only the connection failed. Short-lived sessions increase the backoff.
   void session_ended(Duration uptime);
+  /// Reports that the router has asked the client to move. The next router is tried at once.
+  void session_moved() { tried_ = rounds_ = 0; }
   /// Returns the backoff level. It rises by one after each round in which all routers failed, and
   /// after each session shorter than a second. A longer session resets it to 0.
   std::size_t rounds() const { return rounds_; }

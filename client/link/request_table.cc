@@ -32,11 +32,11 @@ void RequestTable::begin_session(const v1::HelloOk& limits) {
 
 void RequestTable::send_waiting(LinkWriter& writer) {
   std::vector<std::pair<Submission, std::size_t>> too_large;
-  while (!waiting_.empty() && requests_.size() - waiting_.size() < kMaxRequestsInFlight &&
-         writer.ok()) {
-    const std::uint64_t id = *waiting_.begin();
-    waiting_.erase(waiting_.begin());
-    const auto at = requests_.find(id);
+  for (auto next = waiting_.begin(); next != waiting_.end() && writer.ok() &&
+                                     requests_.size() - waiting_.size() < kMaxRequestsInFlight;) {
+    const auto at = requests_.find(*next++);
+    if (defers_ && !at->second.submission.this_session_only) continue;
+    waiting_.erase(at->first);
     v1::ClientFrame frame;
     *frame.mutable_request() = at->second.submission.request;
     const std::size_t bytes = frame.ByteSizeLong() + kLinkHeaderBytes;

@@ -45,6 +45,10 @@ class RequestTable {
   bool idle() const { return requests_.empty(); }
   /// Returns true if any request is waiting to be sent.
   bool has_waiting() const { return !waiting_.empty(); }
+  /// Returns true if a request that was sent has no reply yet.
+  bool awaits_reply() const { return requests_.size() > waiting_.size(); }
+  /// Makes send_waiting() keep the requests that can wait for the next session.
+  void defer(bool defers) { defers_ = defers; }
   std::optional<TimePoint> deadline() const;
   /// Sets the last connection error, which is appended to TIMEOUT messages.
   void set_connection_error(std::string text) { connection_error_ = std::move(text); }
@@ -67,6 +71,7 @@ class RequestTable {
   std::uint64_t catalog_index_ = 0;
   std::uint64_t max_frame_bytes_ = 0;  // the router's frame size limit, or 0 if unknown
   std::string connection_error_;
+  bool defers_ = false;
 };
 
 }  // namespace segue::client

@@ -96,6 +96,7 @@ class BareSession : private SessionEvents {
   static constexpr std::uint64_t kEpoch = 42;
 
   void on_ready(const v1::HelloOk&) override {}
+  void on_reconnect(const v1::Reconnect&) override {}
   void on_blocked(const v1::Blocked&) override {}
   void on_unblocked(const v1::Unblocked&) override {}
 

@@ -319,7 +319,10 @@ class Driver:
     def _follow_session(self, context: "zmq.Context[zmq.Socket[bytes]]") -> None:
         session = self.core.session
         if session is not self._session:
-            if self._transport:
+            if self._transport and self._session and self._session.has_left:
+                self._transport.send(self._session.take_output(time.monotonic()))
+                self._transport.close(_CLOSE_LINGER_MS)
+            elif self._transport:
                 self._transport.close()
             self._session, self._transport = session, None
             # An attempt takes over the preparation of an earlier one that still hangs, so threads do not pile up.

@@ -52,6 +52,10 @@ class Calls:
         self._unsent.pop(call.id, None)
         self._pending.pop(call.id, None)
 
+    @property
+    def awaits_reply(self) -> bool:
+        return bool(self._pending)
+
     def send(self) -> None:
         if self._replies and self._replies.error:
             self._fail(self._unsent, self._replies.error)

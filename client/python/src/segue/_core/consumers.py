@@ -2,7 +2,7 @@ import contextlib
 import itertools
 import math
 from collections import OrderedDict, deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -56,6 +56,7 @@ def unpack(session: Session, consumer: int, tag: int, batch: types_pb2.DeliveryB
     consistent = 0 < len(sizes) == len(indexes) == len(flags) == len(counts) == len(offsets)
     if not consistent or sum(sizes) != len(bodies) or max(indexes) >= len(headers):
         raise Error(ErrorCode.FRAME_ERROR, "the router sent a malformed batch")
+    session.unsettled += len(sizes) if tag else 0
     starts = [0, *itertools.accumulate(sizes)]
     return [
         Message(session, consumer, tag and tag + i, headers[at], bodies[starts[i] : starts[i + 1]], flag, count, offset)
@@ -87,6 +88,8 @@ class Subscription:
     #: The application takes messages from the left. The I/O thread adds and withdraws them on the right.
     buffer: deque[Message] = field(default_factory=deque)
     end_position: int = 0
+    #: Set while the subscription is paused. The application does not see these deliveries.
+    withheld: list[Message] | None = None
     #: Increases after each change of the buffer by the I/O thread.
     version: int = 0
     #: With a window, the tags of this session's deliveries that are buffered or held by the application, in order.
@@ -210,15 +213,54 @@ class Consumers:
         subscription.window = None
         subscription.consume.prefetch_count = qos.prefetch_count
         subscription.consume.prefetch_bytes = qos.prefetch_bytes
-        if subscription.number:
+        if subscription.number and subscription.withheld is None:  # otherwise, resume() sends the limits
             qos.consumer = subscription.number
             self._requests.submit(request)
         else:
             self._requests.finish(request, None)
 
+    def pause(self, numbers: Iterable[int]) -> None:
+        """Starts no further job on these consumers, and releases their buffered messages."""
+        for number in numbers:
+            if (subscription := self._subscribed.get(number)) and subscription.withheld is None:
+                # With no_ack, the buffer has the only copy, so the application keeps getting its messages.
+                subscription.withheld = [] if subscription.consume.no_ack else subscription.withdraw()
+                self._send_pause(subscription)
+
+    def resume(self) -> None:
+        for subscription in self._subscribed.values():
+            if subscription.withheld is not None:
+                withheld, subscription.withheld = subscription.withheld, None
+                subscription.put(withheld)
+                self._send_pause(subscription)
+
+    def has_jobs(self, session: Session) -> bool:
+        """Returns True while the application holds a delivery that it has not settled."""
+        buffered = (len(one.withheld or one.buffer) for one in self._subscribed.values() if not one.consume.no_ack)
+        return session.unsettled > sum(buffered)
+
+    def _send_pause(self, subscription: Subscription) -> None:
+        def on_done(request: Request) -> None:
+            # The reply follows the last delivery. A stream would not deliver a released message again.
+            if subscription.withheld and subscription.next_offset is None and not request.error:
+                self.release_unseen(subscription.withheld)
+                subscription.withheld = []
+
+        if subscription.window:
+            subscription.limit = subscription.window.size
+            subscription.admitted = max(subscription.admitted, subscription.limit)
+        qos = pb.Qos(
+            consumer=subscription.number,
+            prefetch_count=subscription.limit if subscription.window else subscription.consume.prefetch_count,
+            prefetch_bytes=subscription.consume.prefetch_bytes,
+            paused=subscription.withheld is not None,
+        )
+        self._submit(pb.Request(qos=qos), on_done)
+
     def on_empty(self, subscription: Subscription, version: int) -> None:
         """Notes that the application has found that version of the buffer empty."""
-        if subscription.window and subscription.active and version == subscription.version:
+        is_running = subscription.active and subscription.withheld is None
+        if subscription.window and is_running and version == subscription.version:
             subscription.window.on_empty(subscription.held, self.now)
             self._adapting.add(subscription)
 
@@ -248,7 +290,7 @@ class Consumers:
         if message.session.ended:
             text = "the connection was lost after this delivery; it will be redelivered"
             return self._requests.finish(request, Error(ErrorCode.DISCONNECTED, text))
-        if not message.settled:
+        if message.tag and not message.settled:
             self._count(message, False)
         request.frame = _settle_frame(message.consumer, [[message.tag, message.tag, types_pb2.OUTCOME_ACK, 0, False]])
         self._requests.submit(request)
@@ -290,7 +332,7 @@ class Consumers:
             if subscription.number and subscription.consume.exclusive:
                 subscription.locked_until = self.now + max_lifetime
             subscription.number, subscription.active, subscription.unreported_tag = 0, False, 0
-            subscription.retry_at = 0
+            subscription.retry_at, subscription.withheld = 0, None
             if subscription.declare is not None:
                 subscription.consume.queue = ""
             if subscription.closing:
@@ -310,7 +352,10 @@ class Consumers:
             if subscription.window:
                 self._add_unsettled(subscription, subscription.window, range(first_tag, first_tag + len(messages)))
             subscription.unreported_tag = deliver.first_tag + len(messages) - 1
-            subscription.put(messages)
+            if subscription.withheld is not None and first_tag:
+                subscription.withheld += messages
+            else:
+                subscription.put(messages)
             self.report_received(subscription)
 
     def on_cancelled(self, cancelled: pb.ConsumerCancelled) -> None:
@@ -322,6 +367,7 @@ class Consumers:
 
     def _count(self, message: Message, unseen: bool) -> None:
         message.settled = True
+        message.session.unsettled -= 1
         if (subscription := self._subscribed.get(message.consumer)) and subscription.window:
             subscription.unsettled.pop(message.tag, None)
             if not unseen:
@@ -415,6 +461,8 @@ class Consumers:
 
     def _detach(self, subscription: Subscription, then: Callable[[], None]) -> None:
         """Forgets a subscription, and calls `then` once its temporary queue is deleted."""
+        self.release_unseen(subscription.withheld or [])
+        subscription.withheld = None
         if not self._subscribed.pop(subscription.number, None):
             self._unsubscribed.remove(subscription)
         subscription.number, subscription.active, subscription.unreported_tag = 0, False, 0
@@ -441,7 +489,7 @@ class Consumers:
     def _adapt(self, subscription: Subscription) -> float:
         """Sends the window's size if it has changed. Returns the time of the next call."""
         window, deadline = subscription.window, math.inf
-        if window and subscription.active and not subscription.closing:
+        if window and subscription.active and not subscription.closing and subscription.withheld is None:
             window.advance(subscription.held, self.now, len(subscription.buffer) if subscription.found_empty else 0)
             if window.size != subscription.limit and self.now >= subscription.qos_at:
                 subscription.qos_at, subscription.admitted = math.inf, max(subscription.admitted, window.size)

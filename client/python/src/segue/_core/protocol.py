@@ -57,6 +57,7 @@ class Protocol:
             accepts_window=True,
             accepts_login_heartbeats=True,
             sends_pings=True,
+            accepts_reconnect=True,
         )
 
     @property
@@ -106,11 +107,24 @@ class Protocol:
             return now
         if not session.open:
             return expiry
+        if session.departure and now >= session.departure[1]:
+            session.departure = None
+            self.consumers.resume()
+        # Before a move, the application's jobs use the connection as usual. After them, new work waits.
+        defers = session.departure is not None and not self.consumers.has_jobs(session)
         # In this order, a request sees the effect of earlier publishes and settlements.
-        self.calls.send()
-        self.publishes.send(session)
+        if not defers:
+            self.calls.send()
+        self.publishes.send(session, defers)
         deadline = self.consumers.send(session)
-        self.requests.send(session)
+        self.requests.send(session, defers)
+        if session.departure:
+            if defers and not (self.calls.awaits_reply or self.publishes.awaits_confirm or self.requests.awaits_reply):
+                session.send(pb.ClientFrame(close=pb.Close()))
+                session.has_left = True
+                self.lose(Error(ErrorCode.CONNECTION_FORCED, session.departure[0].reason), now)
+                return now
+            deadline = min(deadline, session.departure[1])
         if now >= session.last_sent + heartbeat / 2:
             session.send(pb.ClientFrame(heartbeat=pb.Heartbeat()))
             session.last_sent = now
@@ -137,7 +151,10 @@ class Protocol:
         if not session:
             return
         session.ended, self.consumers.now = True, now
-        self.routers.failed(reason, now - session.started if session.open else 0, now)
+        if session.departure:
+            self.routers.moved()
+        else:
+            self.routers.failed(reason, now - session.started if session.open else 0, now)
         if not session.open:
             self._emit(log.debug, "cannot connect to %s: %s", session.endpoint, reason)
             self._emit(self._options.on_attempt_failed, session.endpoint, reason)
@@ -147,7 +164,10 @@ class Protocol:
                     text += "; pass user= and password= to connect(), which ignores SEGUE_USER and SEGUE_PASSWORD"
                 self.close(Error(reason.code, text))
             return
-        self._emit(log.warning, "lost the connection to %s: %s", session.endpoint, reason)
+        if session.has_left:
+            self._emit(log.info, "left %s: %s", session.endpoint, reason)
+        else:
+            self._emit(log.warning, "lost the connection to %s: %s", session.endpoint, reason)
         self.routers.errors.clear()
         self.publishes.end_session()
         self.consumers.end_session(3 * session.limits.heartbeat_ms / 1000 + self._options.timeout)
@@ -193,6 +213,9 @@ class Protocol:
             case "deliver":
                 self.consumers.on_deliver(session, frame.deliver, bodies)
                 self.calls.dispatch()
+            case "reconnect":
+                session.departure = (frame.reconnect, self.consumers.now + frame.reconnect.timeout_ms / 1000)
+                self.consumers.pause(frame.reconnect.consumers)
             case "consumer_cancelled":
                 self.consumers.on_cancelled(frame.consumer_cancelled)
             case "settle_ok" if frame.settle_ok.confirm_id:

@@ -30,7 +30,7 @@ class Publishes:
         self._added[0].seq = options.first_seq - 1
         # Keeps two threads from taking the same sequence number. gevent does not replace this class.
         self._lock = getattr(_thread, "RLock")()
-        self._sealed = False
+        self._sealed = self._defers = False
         # The window is full once the last message has reached one of these limits.
         self._seq_limit = options.first_seq - 1 + options.max_in_flight_messages
         self._bytes_limit = options.max_in_flight_bytes
@@ -96,10 +96,19 @@ class Publishes:
         self._sent_in_earlier_sessions = self._sent_through
         self._unsent = deque(self._unconfirmed.values())
 
-    def send(self, session: Session) -> None:
-        """Sends everything that flow control allows. A batch is whatever has accumulated since the last call."""
+    @property
+    def awaits_confirm(self) -> bool:
+        return bool(self._unconfirmed)
+
+    def send(self, session: Session, defers: bool = False) -> None:
+        """Sends everything that flow control allows. A batch is whatever has accumulated since the last call.
+
+        While `defers` stays true, the messages that are added after the first such call are kept for later.
+        """
         self.rejections.prune()
-        self._admit()
+        if not (defers and self._defers):
+            self._admit()
+        self._defers = defers
         while self._unsent:
             message, limits = self._unsent[0], session.limits
             header, body = message._header, message._body

@@ -64,9 +64,17 @@ class Requests:
         request.abandoned = True
         self._waiting.pop(request.id, None)
 
-    def send(self, session: Session) -> None:
+    @property
+    def awaits_reply(self) -> bool:
+        return bool(self._sent)
+
+    def send(self, session: Session, defers: bool = False) -> None:
+        """With `defers`, keeps the requests that can wait for the next session."""
         while self._waiting and len(self._sent) < _MAX_IN_FLIGHT:
-            _, request = self._waiting.popitem(last=False)
+            sendable = (request for request in self._waiting.values() if request.session_only or not defers)
+            if not (request := next(sendable, None)):
+                return
+            del self._waiting[request.id]
             size, limit = request.frame.ByteSize() + FRAME_OVERHEAD_BYTES, session.limits.max_frame_bytes
             if size > limit:
                 text = f"the request has {size} bytes, but the router accepts at most {limit} (limits.max_frame_bytes)"

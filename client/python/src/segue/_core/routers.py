@@ -63,6 +63,14 @@ class Routers:
         if position == 0:
             self.next_attempt = now + min(_MIN_BACKOFF * 2 ** min(rounds, 10), _MAX_BACKOFF) * _random.uniform(0.5, 1)
 
+    def moved(self) -> None:
+        """Moves on to the next address or router at once, because the current one has asked for that."""
+        self._failures = 0
+        if not self._has_untried:
+            self._tried.clear()
+            self._index = (self._index + 1) % len(self._endpoints)
+        self._has_untried = False
+
     def all_refused(self) -> bool:
         """Returns True if every router has refused the client for a reason that a retry cannot fix."""
         return not self._tried and all(map(self._has_refused, self._endpoints))

@@ -18,6 +18,12 @@ class Session:
         #: Empty until the router has accepted the session.
         self.limits = pb.HelloOk()
         self.open = self.ended = False
+        #: The number of deliveries that need a settlement and have none yet, including the buffered ones.
+        self.unsettled = 0
+        #: If the router has asked the client to move: its request, and the time at which the client stays instead.
+        self.departure: tuple[pb.Reconnect, float] | None = None
+        #: True if the client has moved. The owner must still send the rest of the output.
+        self.has_left = False
         self._epoch = secrets.randbits(64) | 1
         self._sent = self._received = 0
         self._output: list[list[bytes]] = []
