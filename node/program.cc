@@ -70,6 +70,8 @@ struct Arguments : ServerArguments {
   std::string back_up;
   std::string restore;
   std::string to;
+  std::string queue;
+  std::string vhost;
   bool json = false;
 };
 
@@ -125,6 +127,9 @@ std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
            "Restore a backup into the data directory --to, then exit"},
           {"--to", &arguments.to, "DIR",
            "Destination of --back-up or --restore; must be new or empty"},
+          {"--queue", &arguments.queue, "NAME",
+           "With --restore: only extract this queue into --to, for `segue restore --queue`"},
+          {"--vhost", &arguments.vhost, "NAME", "The virtual host of --queue"},
           {"--json", &arguments.json, "", "With --check-data, --back-up, --restore: print JSON"},
           {"--recover-catalog", &arguments.recover_catalog, "",
            "Replace this stopped node's lost or outdated catalog with a running node's copy, then "
@@ -231,6 +236,9 @@ int run_program(int argc, char** argv) {
   }
   if (!arguments.back_up.empty()) {
     return run_backup(arguments.back_up, arguments.to, arguments.json);
+  }
+  if (!arguments.restore.empty() && !arguments.queue.empty()) {
+    return run_queue_extraction(arguments.restore, arguments.vhost, arguments.queue, arguments.to);
   }
   if (!arguments.restore.empty()) {
     return run_restore(arguments.restore, arguments.to, arguments.json);

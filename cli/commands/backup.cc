@@ -1,6 +1,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
+#include <cstring>
 #include <filesystem>
 #include <optional>
 #include <string>
@@ -11,6 +13,7 @@
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
 #include "cli/local_cluster/node_program.h"
+#include "cli/messages/queue_restore.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
@@ -58,13 +61,20 @@ constexpr const char* kRestoreHelp =
     "A cluster's backup is refused if it lacks a node, or mixes different backups. To restore each "
     "node on its own machine, specify its subdirectory, and compare the backup id that each "
     "restore prints.\n\n"
-    "Runs offline and needs segue-node in the same directory as this program.\n\n"
+    "With --queue, restores one queue into the running cluster instead, with its delayed messages "
+    "and bindings. If the queue exists, the messages are added to it, so repeating the command "
+    "duplicates them. Requires an administrator, and room in $TMPDIR (default: /var/tmp) for a "
+    "copy "
+    "of the node's backup and of the queue. Exits with 1 if a binding cannot be restored.\n\n"
+    "Reads the backup on this machine, and needs segue-node in the same directory as this "
+    "program.\n\n"
     "Exit codes: 0 success; 1 backup is corrupt, incomplete or mixed; 66 BACKUP missing or "
     "unreadable; 71 disk error or disk full; 73 DATA_DIR not empty or in use, or BACKUP is not a "
     "backup.\n\n"
     "Examples:\n"
     "  segue restore /backup/monday /var/lib/segue\n"
-    "  segue restore /backup/monday/n1 /var/lib/segue/n1\n";
+    "  segue restore /backup/monday/n1 /var/lib/segue/n1\n"
+    "  segue restore /backup/monday --queue orders\n";
 
 constexpr int kBackupPollMs = 100;
 
@@ -323,23 +333,59 @@ class BackupCommand final : public SessionCommand {
   bool cancel_ = false;
 };
 
-class RestoreCommand final : public Command {
+class RestoreCommand final : public SessionCommand {
  public:
-  void declare(OptionTable& options) override {
-    options.positional(backup_, {"BACKUP", "the backup of a cluster or of one node"});
-    options.positional(directory_, {"DATA_DIR", "the data directory to create"});
-    declare_json(options);
+  Status check(const OptionTable& /*options*/) override {
+    if (directory_.empty() == queue_.empty())
+      return usage_error("specify either DATA_DIR or --queue");
+    return {};
   }
 
   int run(Console& console) override {
+    if (!queue_.empty()) return SessionCommand::run(console);
     std::vector<std::string> arguments{"--restore=" + backup_, "--to=" + directory_};
     if (json_) arguments.emplace_back("--json");
     return run_node_program(console, std::move(arguments));
   }
 
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(backup_, {"BACKUP", "the backup of a cluster or of one node"});
+    options.positional(directory_, {"DATA_DIR", "the data directory to create", false});
+    options.text(queue_,
+                 {"queue", 'q', "NAME", "restore only this queue, into the running cluster"});
+    declare_json(options);
+    options.exclusive("queue", "json");
+  }
+  std::string queue() const override { return queue_; }
+  client::ConnectionOptions connection_options() const override {
+    client::ConnectionOptions options;
+    options.full_timeout = std::chrono::milliseconds(200);  // lets Ctrl-C interrupt a publish
+    return options;
+  }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    // Unlike /tmp, /var/tmp is on a disk.
+    const std::string parent = environment("TMPDIR").value_or("/var/tmp");
+    std::string scratch = parent + "/segue-restore-XXXXXX";
+    if (::mkdtemp(scratch.data()) == nullptr) {
+      return fail(console,
+                  fmt::format("cannot create a directory in {}: {}; set TMPDIR to another one",
+                              parent, std::strerror(errno)),
+                  kExitInputOutput);
+    }
+    int code = run_node_program(console, {"--restore=" + backup_, "--queue=" + queue_,
+                                          "--vhost=" + session_options_.home(), "--to=" + scratch});
+    if (code == kExitOk) code = restore_queue(console, connection, scratch + "/queue");
+    std::error_code ignored;
+    std::filesystem::remove_all(scratch, ignored);
+    return code;
+  }
+
  private:
   std::string backup_;
   std::string directory_;
+  std::string queue_;
 };
 
 }  // namespace
@@ -348,7 +394,7 @@ std::vector<CommandEntry> backup_commands() {
   return {
       {"backup", "back up a cluster or a node, online or offline", kBackupHelp,
        make_command<BackupCommand>},
-      {"restore", "restore a cluster or a node from a backup", kRestoreHelp,
+      {"restore", "restore a cluster, a node or a queue from a backup", kRestoreHelp,
        make_command<RestoreCommand>},
   };
 }

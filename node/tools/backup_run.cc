@@ -15,10 +15,10 @@
 #include "common/text/number_format.h"
 #include "common/zmq/zmq_socket.h"
 #include "node/base/exit_codes.h"
+#include "node/tools/backup_queue.h"
 #include "node/tools/cluster_backup.h"
 #include "node/tools/data_check_run.h"
 #include "node/tools/data_check_text.h"
-#include "storage/catalog/catalog_db.h"
 #include "storage/directory/data_directory.h"
 #include "storage/io/posix_file_system.h"
 
@@ -77,14 +77,9 @@ int print_backup_result(const Result<std::vector<CopiedNode>>& result, CopyProgr
 /// Returns the replication factor of restored nodes, or 0 if their shards have single copies.
 std::size_t restored_factor(storage::FileSystem& files, const std::vector<CopiedNode>& nodes) {
   constexpr std::size_t kUsualFactor = 3;
-  PackedEntries newest;
-  for (const CopiedNode& node : nodes) {
-    auto catalog = storage::CatalogDb::peek(files, node.directory + "/catalog.db");
-    if (catalog && catalog->last_index() > newest.last_index()) newest = std::move(*catalog);
-  }
-  CatalogState state;
-  state.reset(newest, newest.last_index());
-  const v1::ShardPlacement& placement = state.placement(ShardId(0));
+  const Result<CatalogState> state = newest_catalog(files, nodes);
+  if (!state) return 0;
+  const v1::ShardPlacement& placement = state->placement(ShardId(0));
   if (placement.has_replica_set()) return placement.replica_set().factor();
   // A shard gets its home when it passes to etcd, a moment before catalog.db has its record.
   return placement.home().empty() ? 0 : std::min(kUsualFactor, nodes.size());
@@ -116,6 +111,19 @@ int run_restore(const std::string& backup, const std::string& directory, bool js
   const auto copied = restore_nodes(files, backup, directory, std::ref(progress));
   if (copied) note_factor(files, *copied);
   return print_backup_result(copied, progress, "restored", directory, json);
+}
+
+int run_queue_extraction(const std::string& backup, const std::string& vhost,
+                         const std::string& queue, const std::string& directory) {
+  storage::PosixFileSystem files;
+  CopyProgress progress("read");
+  const Status extracted =
+      extract_queue(files, backup, vhost, queue, directory, std::ref(progress));
+  progress.clear();
+  if (progress.stopped()) return kExitInterrupted;
+  if (extracted) return kExitOk;
+  const int code = report_failure(extracted);
+  return extracted.code() == Code::kCorruption ? kExitProblems : code;
 }
 
 }  // namespace segue::node

@@ -13,4 +13,8 @@ int run_backup(const std::string& directory, const std::string& target, bool jso
 /// handles shutdown signals like run_backup().
 int run_restore(const std::string& backup, const std::string& directory, bool json);
 
+/// Runs extract_queue() for `segue restore --queue`, and returns the process exit code.
+int run_queue_extraction(const std::string& backup, const std::string& vhost,
+                         const std::string& queue, const std::string& directory);
+
 }  // namespace segue::node

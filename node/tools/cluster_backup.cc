@@ -4,13 +4,14 @@
 #include <fmt/ranges.h>
 
 #include <functional>
+#include <map>
 #include <set>
 #include <utility>
 
 #include "common/base/random.h"
-#include "common/catalog/catalog_state.h"
 #include "node/tools/data_check_text.h"
 #include "storage/catalog/catalog_db.h"
+#include "storage/catalog/catalog_image.h"
 #include "storage/directory/node_directories.h"
 
 namespace segue::node {
@@ -69,6 +70,24 @@ std::vector<CopiedNode> find_backups(storage::FileSystem& files, const std::stri
     if (manifest) backups.push_back({directory, *std::move(manifest)});
   }
   return backups;
+}
+
+Result<CatalogState> newest_catalog(storage::FileSystem& files,
+                                    const std::vector<CopiedNode>& nodes) {
+  std::map<CatalogIndex, std::string> paths;
+  for (const CopiedNode& node : nodes) {
+    const std::string path = node.directory + "/catalog.db";
+    SEGUE_ASSIGN_OR_RETURN(outline, storage::CatalogDb::peek(files, path));
+    if (!outline.empty()) paths[outline.last_index()] = path;
+  }
+  CatalogState state;
+  if (paths.empty()) return state;
+  const auto& [index, path] = *paths.rbegin();
+  SEGUE_ASSIGN_OR_RETURN(image, storage::read_catalog_image(files, path));
+  SEGUE_ASSIGN_OR_RETURN(database, storage::CatalogDb::open_image(path, image.bytes));
+  SEGUE_ASSIGN_OR_RETURN(entries, database->load());
+  state.reset(std::move(entries), index);
+  return state;
 }
 
 Status check_cluster_backup(storage::FileSystem& files, const std::string& root) {

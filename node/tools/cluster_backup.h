@@ -5,6 +5,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/status.h"
+#include "common/catalog/catalog_state.h"
 #include "storage/backup/offline_backup.h"
 
 namespace segue::node {
@@ -26,6 +27,10 @@ Result<std::vector<CopiedNode>> back_up_nodes(storage::FileSystem& files, const 
 /// Returns the backups in `root`, which is one node's backup or the parent of several. Skips every
 /// directory that has no readable manifest.
 std::vector<CopiedNode> find_backups(storage::FileSystem& files, const std::string& root);
+
+/// Returns the newest catalog among the catalog.db files of `nodes`. Modifies no file.
+Result<CatalogState> newest_catalog(storage::FileSystem& files,
+                                    const std::vector<CopiedNode>& nodes);
 
 /// Checks that the subdirectories of `root` are one backup of a whole cluster. Does not verify
 /// their files, and accepts a `root` that is itself a node's directory.

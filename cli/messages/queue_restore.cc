@@ -1,0 +1,166 @@
+#include "cli/messages/queue_restore.h"
+
+#include <fmt/format.h>
+#include <google/protobuf/io/zero_copy_stream_impl.h>
+#include <google/protobuf/util/delimited_message_util.h>
+#include <google/protobuf/wrappers.pb.h>
+
+#include <fstream>
+
+#include "cli/connection/session.h"
+#include "cli/messages/publish_feed.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
+#include "client/operator_calls.h"
+#include "segue/v1/catalog.pb.h"
+
+namespace segue::cli {
+
+namespace {
+
+class QueueRestore {
+ public:
+  QueueRestore(Console& console, client::Connection& connection, const std::string& path)
+      : console_(console), connection_(connection), file_(path, std::ios::binary) {}
+
+  int run() {
+    if (!read(objects_) || objects_.changes().empty()) return unreadable();
+    if (const client::Status declared = declare_queue(); !declared)
+      return report(console_, "declare queue " + in_quotes(name()), declared.error());
+    // The messages come before the bindings, so that they precede those that the bindings route.
+    if (const int code = publish_messages(); code != kExitOk) return code;
+    const int code = add_bindings();
+    console_.write(fmt::format("restored {} ({} delayed) and {} into {} queue {}\n",
+                               counted(feed_.counts().confirmed, "message"), grouped(delayed_),
+                               counted(bindings_, "binding"), existed_ ? "the existing" : "the new",
+                               in_quotes(name())));
+    if (damaged_ == 0) return code;
+    return fail(console_,
+                fmt::format("skipped {} of the backup", counted(damaged_, "damaged message")),
+                kExitRefused);
+  }
+
+ private:
+  const v1::QueueDefinition& queue() const { return objects_.changes(0).queue_created(); }
+  const std::string& name() const { return queue().name(); }
+
+  bool read(google::protobuf::MessageLite& message) {
+    message.Clear();
+    return google::protobuf::util::ParseDelimitedFromZeroCopyStream(&message, &input_, &has_ended_);
+  }
+  int unreadable() { return fail(console_, "cannot read the extracted queue", kExitInputOutput); }
+
+  /// Leaves an existing queue as it is, even if its arguments differ from those in the backup.
+  client::Status declare_queue() {
+    const auto found = connection_.admin().find_queue(name());
+    existed_ = found.is_ok();
+    if (existed_) return {};
+    if (found.error().code != client::ErrorCode::kNotFound) return found.error();
+    v1::Request request;
+    v1::QueueDeclare& declare = *request.mutable_queue_declare();
+    declare.set_name(name());
+    declare.set_durable(queue().durable());
+    declare.set_auto_delete(queue().auto_delete());
+    *declare.mutable_arguments() = queue().arguments();
+    declare.set_ignore_unknown_arguments(true);
+    const auto declared = call(connection_.admin(), request);
+    return declared ? client::Status() : declared.error();
+  }
+
+  int publish_messages() {
+    int code = kExitOk;
+    v1::BrowseOk page;
+    google::protobuf::BytesValue bodies;
+    while (code == kExitOk && feed_.counts().rejected == 0 && read(page)) {
+      code = read(bodies) ? publish_page(page, bodies.value()) : unreadable();
+      feed_.show_progress(-1);
+    }
+    const bool is_settled = feed_.wait_for_confirms();
+    console_.end_progress();
+    const PublishFeed::Counts counts = feed_.counts();
+    if (code == kExitOk && counts.rejected + counts.unroutable > 0) {
+      code = fail(console_,
+                  "the queue has refused messages: " +
+                      (counts.rejected > 0 ? printable(counts.reason) : "it was deleted"),
+                  kExitRefused);
+    }
+    if (code == kExitOk && !has_ended_) code = unreadable();
+    if (code == kExitOk && !is_settled)
+      code = console_.stop_requested() ? kExitInterrupted : kExitTimeout;
+    if (code == kExitOk) return code;
+    console_.note(fmt::format(
+        "segue: the restore is incomplete, and has added no bindings. It has added {}, which "
+        "repeating the command will duplicate{}",
+        counted(counts.confirmed - counts.unroutable, "message"),
+        counts.open() > 0 ? ", and possibly more" : ""));
+    return code;
+  }
+
+  int publish_page(const v1::BrowseOk& page, std::string_view bodies) {
+    damaged_ += page.corrupt();
+    const v1::MessageBatch& batch = page.batch();
+    for (int i = 0; i < batch.sizes_size(); ++i) {
+      const auto number = batch.header_index().empty() ? 0 : batch.header_index(i);
+      v1::MessageHeader header = batch.headers(static_cast<int>(number));
+      header.set_direct_queue(name());
+      header.set_mandatory(false);
+      // A delay counts from the message's first arrival.
+      header.mutable_properties()->set_delay_ms(0);
+      header.mutable_properties()->set_deliver_at_ms(page.due_ms().empty() ? 0 : page.due_ms(i));
+      const client::Status published =
+          feed_.publish_serialized(header.SerializeAsString(), bodies.substr(0, batch.sizes(i)));
+      if (console_.stop_requested()) return kExitInterrupted;
+      if (!published) return report(console_, "publish", published.error());
+      bodies.remove_prefix(batch.sizes(i));
+    }
+    delayed_ += static_cast<std::uint64_t>(page.due_ms_size());
+    return kExitOk;
+  }
+
+  int add_bindings() {
+    int code = kExitOk;
+    for (const v1::CatalogChange& change : objects_.changes()) {
+      const v1::BindingDefinition& binding = change.binding_created();
+      if (binding.exchange().empty()) continue;
+      v1::Request request;
+      v1::Bind& bind = *request.mutable_bind();
+      bind.set_exchange(binding.exchange());
+      bind.set_queue(name());
+      bind.set_routing_key(binding.routing_key());
+      *bind.mutable_arguments() = binding.arguments();
+      const auto bound = call(connection_.admin(), request);
+      if (bound) {
+        ++bindings_;
+        continue;
+      }
+      code =
+          fail(console_,
+               fmt::format("cannot restore the binding from exchange {} with the key {}: {}; add "
+                           "it with `segue binding create`",
+                           in_quotes(binding.exchange()), in_quotes(binding.routing_key()),
+                           printable(bound.error().text)),
+               kExitRefused);
+    }
+    return code;
+  }
+
+  Console& console_;
+  client::Connection& connection_;
+  std::ifstream file_;
+  google::protobuf::io::IstreamInputStream input_{&file_};
+  bool has_ended_ = false;
+  PublishFeed feed_{console_, connection_};
+  v1::CatalogEntry objects_;  // the queue, and then its bindings
+  bool existed_ = false;
+  std::uint64_t delayed_ = 0;
+  std::uint64_t damaged_ = 0;
+  std::uint64_t bindings_ = 0;
+};
+
+}  // namespace
+
+int restore_queue(Console& console, client::Connection& connection, const std::string& path) {
+  return QueueRestore(console, connection, path).run();
+}
+
+}  // namespace segue::cli
