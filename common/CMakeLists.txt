@@ -1,6 +1,6 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
 set(layers base text json/writer process names proto_helpers messages sockets zmq crypto json/reader config catalog
-           routing rules monitoring json/objects definitions certificates http_client tcp_server http_server metrics
+           routing rules certificates monitoring json/objects definitions http_client tcp_server http_server metrics
            service allocator)
 
 # Generates the protocol classes, which are included as "segue/v1/<file>.pb.h".

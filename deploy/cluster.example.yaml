@@ -44,7 +44,8 @@ durability: sync
 # definitions: [definitions.yaml, /etc/segue/team-b.json]
 
 routers:
-  # Router id, passed to segue-router with --id.
+  # Router id, passed to segue-router with --id. The id `placeholder` stands for routers whose ids
+  # are not known in advance.
   # Unit: 1 to 64 of a-z A-Z 0-9 _ -. Required.
   - id: r1
     # Address that clients connect to: tcp://host:port, ipc://path or ipc://@name.

@@ -48,6 +48,9 @@ namespace segue::router {
 
 namespace {
 
+constexpr const char* kShutdownReason =
+    "the router is shutting down; use another router or retry later";
+
 // How long catalog changes wait for an unavailable catalog leader.
 constexpr Duration kLeaderWait = std::chrono::seconds(3);
 
@@ -109,8 +112,9 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, sessions, time),
         cluster(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
                 topology, report),
+        mover(router_id, config.timeouts.shutdown, catalog, delivery, time),
         local_clients(incarnation, catalog, sessions, delivery, memory, publish.stats(), report,
-                      time),
+                      mover, time),
         connections(catalog, sessions, peers, report, budget),
         history(router_id, catalog, nodes, node_requests, sessions, time,
                 [this] { return report.report(); }),
@@ -267,6 +271,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   ListRequests lists;
   ClusterReport report;
   ClusterRequests cluster;
+  SessionMover mover;
   LocalClients local_clients;
   SessionRequests connections;
   ClusterHistory history;
@@ -566,25 +571,49 @@ void Router::end_iteration() {
 }
 
 void Router::begin_drain() {
+  update_time();
   components_->core.begin_drain();
   components_->publish.shards().begin_drain();
   for (const auto& [name, protocol] : components_->wire.protocols()) protocol->begin_drain();
+  components_->sessions.for_each([&](Session& session) {
+    if (session.open() && session.identity().accepts_reconnect)
+      components_->mover.ask_to_move(session, kShutdownReason);
+  });
 }
 
 bool Router::drained() const {
-  return components_->publish.shards().in_flight() == 0 &&
-         components_->publish.queues().drained() &&
-         std::ranges::all_of(components_->wire.protocols(),
-                             [](const auto& protocol) { return protocol.second->drained(); });
+  Components& parts = *components_;
+  const auto is_drained = [](const auto& protocol) { return protocol.second->drained(); };
+  if (!std::ranges::all_of(parts.wire.protocols(), is_drained)) return false;
+  if (parts.publish.shards().in_flight() == 0 && parts.publish.queues().drained()) return true;
+  // The clients that are leaving may still publish, which must not hold up the others.
+  bool has_unconfirmed = false;
+  parts.sessions.for_each_active([&](const Session& session) {
+    has_unconfirmed |= !session.is_leaving() && session.ledger()->unconfirmed() > 0;
+  });
+  return !has_unconfirmed && has_leaving_sessions();
+}
+
+bool Router::has_leaving_sessions() const {
+  bool found = false;
+  components_->sessions.for_each([&](const Session& session) { found |= session.is_leaving(); });
+  return found;
 }
 
 void Router::close_sessions() {
   update_time();
-  const Status reason(Code::kConnectionForced,
-                      "the router is shutting down; use another router or retry later");
-  components_->core.close_all(with_cause(reason, Cause::ROUTER_SHUTDOWN));
+  const Status reason =
+      with_cause(Status(Code::kConnectionForced, kShutdownReason), Cause::ROUTER_SHUTDOWN);
+  components_->sessions.for_each([&](Session& session) {
+    if (!session.is_leaving()) session.close(reason);
+  });
+  components_->core.end_iteration();
   components_->tokens.stop();
   end_iteration();
+}
+
+void Router::end_grace_period() {
+  components_->sessions.for_each([](Session& session) { session.set_leaving({}); });
 }
 
 std::string_view Router::why_not_ready() const {

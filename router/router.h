@@ -105,11 +105,15 @@ class Router {
 
   // ---- shutdown
 
-  /// Stops accepting sessions and publishes. In-flight publishes are still confirmed.
+  /// Stops accepting sessions and publishes. In-flight publishes are still confirmed. The native
+  /// clients that accept Reconnect are asked to leave instead, and can finish their work first.
   void begin_drain();
-  /// Returns true if no publishes are in flight.
+  /// Returns true if no publishes are in flight, except those of the clients that are leaving.
   bool drained() const;
-  /// Closes every session and notifies its client of the shutdown.
+  bool has_leaving_sessions() const;
+  /// Stops treating any client as leaving.
+  void end_grace_period();
+  /// Closes the sessions that are not leaving, and notifies their clients of the shutdown.
   void close_sessions();
 
   // ---- monitoring

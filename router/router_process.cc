@@ -22,6 +22,7 @@
 #include "router/base/memory_shares.h"
 #include "router/base/worker_pool.h"
 #include "router/catalog/catalog_view.h"
+#include "router/certificate_watcher.h"
 #include "router/node_links.h"
 #include "router/protocols/amqp/protocol.h"
 #include "router/protocols/amqp10/protocol.h"
@@ -119,8 +120,9 @@ class RouterProcessImpl final : public RouterProcess, private ClientOutput {
   void run_iteration() override;
   void serve_node_frames() override;
   Duration idle_time() const override;
-  /// Waits up to timeouts.shutdown for in-flight publishes to be confirmed and API requests to be
-  /// answered, and then disconnects the clients. A second call ends the wait.
+  /// Waits up to timeouts.shutdown for in-flight publishes to be confirmed, API requests to be
+  /// answered and native clients to leave, and then disconnects the clients. A second call ends the
+  /// wait.
   void stop(int signal) override;
   bool is_finished() const override { return state_ == State::kFinished; }
   Status reload(const ClusterConfig& config) override;
@@ -136,6 +138,7 @@ class RouterProcessImpl final : public RouterProcess, private ClientOutput {
   enum class State {
     kServing,
     kDraining,   // publishes and requests are being finished
+    kLeaving,    // only the native clients that are finishing their work remain
     kLingering,  // the clients of wire protocols may read the reason for the close, and answer
     kFinished,
   };
@@ -170,6 +173,9 @@ class RouterProcessImpl final : public RouterProcess, private ClientOutput {
   void add_listener(const ListenerType& type, const std::string& bound);
   void report_listeners();
   Status load_certificate(const ClusterConfig& config);
+  void serve_certificate(const tcp::Certificate& certificate);
+  /// Runs `work` on another thread, and then `done` on the loop's thread.
+  void run_in_background(Task work, Task done);
   /// Opens a listener of the API or of a wire protocol, and returns its bound address.
   Result<std::string> bind(const ListenerConfig& listener);
   Status listen(const ListenerConfig& listener);
@@ -189,14 +195,17 @@ class RouterProcessImpl final : public RouterProcess, private ClientOutput {
   TimePoint next_tick_{};
   bool has_more_input_ = false;
   State state_ = State::kServing;
-  TimePoint state_deadline_{};  // of kDraining and kLingering
+  TimePoint state_deadline_{};  // of kDraining and kLeaving together, and of kLingering
   std::vector<v1::Listener> listeners_;
-  std::int64_t certificate_expires_ms_ = 0;
+  CertificateWatcher certificate_{std::bind_front(&RouterProcessImpl::run_in_background, this),
+                                  std::bind_front(&RouterProcessImpl::serve_certificate, this),
+                                  log_};
+  Validity certificate_validity_;
   bool has_seen_users_ = false;
   Mailbox mailbox_;
   tcp::SocketSet sockets_{mailbox_, poller_,
                           [this](tcp::SocketEvent& event) { router_.on_socket_event(event); }};
-  WorkerPool background_{kMaxBackgroundTasks};
+  WorkerPool background_{kMaxBackgroundTasks + 1};  // one is for `certificate_`
   api::ManagementServer management_;
   tcp::Server tcp_;  // last, so that it stops before its handlers are destroyed
 };
@@ -220,12 +229,7 @@ RouterProcessImpl::RouterProcessImpl(const ClusterConfig& config, const std::str
           client_listener(config, client_descriptors(config.nodes.size()), loop.memory_limit()),
           clock_, log_),
       router_(config, router_id, *this, clock_, random_, log_,
-              [this](Task work, Task done) {
-                background_.post({}, [this, run = std::move(work), finish = std::move(done)] {
-                  run();
-                  mailbox_.post(finish);
-                });
-              }),
+              std::bind_front(&RouterProcessImpl::run_in_background, this)),
       nodes_(config, router_id, router_, std::bind_front(&RouterProcessImpl::connect, this), clock_,
              random_, log_),
       management_(
@@ -239,6 +243,13 @@ RouterProcessImpl::RouterProcessImpl(const ClusterConfig& config, const std::str
   router_.add_protocol<mqtt::Protocol>("mqtt");
   router_.add_protocol<stomp::Protocol>("stomp");
   poller_.add_fd(mailbox_.fd());
+}
+
+void RouterProcessImpl::run_in_background(Task work, Task done) {
+  background_.post({}, [this, run = std::move(work), finish = std::move(done)] {
+    run();
+    mailbox_.post(finish);
+  });
 }
 
 std::unique_ptr<LinkTransport> RouterProcessImpl::connect(const std::string& endpoint) {
@@ -286,13 +297,13 @@ Status RouterProcessImpl::start() {
 }
 
 Status RouterProcessImpl::load_certificate(const ClusterConfig& config) {
-  if (!uses_tls(self_)) return {};
-  SEGUE_ASSIGN_OR_RETURN(certificate, tcp::load_certificate(config.tls));
+  return uses_tls(self_) ? certificate_.load(config.tls) : Status();
+}
+
+void RouterProcessImpl::serve_certificate(const tcp::Certificate& certificate) {
   tcp_.set_certificate(certificate, MemoryShares{self_.memory_limit}.handshake_bytes());
-  certificate_expires_ms_ = certificate.expires_ms;
+  certificate_validity_ = certificate.validity;
   report_listeners();
-  log_.info("certificate_loaded", {{"file", config.tls.certificate_file}});
-  return {};
 }
 
 void RouterProcessImpl::add_listener(const ListenerType& type, const std::string& bound) {
@@ -309,7 +320,9 @@ void RouterProcessImpl::report_listeners() {
   for (v1::Listener& listener : listeners_) {
     const auto type =
         std::ranges::find(listener_types(), listener.protocol(), &ListenerType::reported_name);
-    if (type->tls) listener.set_certificate_expires_ms(certificate_expires_ms_);
+    if (!type->tls) continue;
+    listener.set_certificate_issued_ms(certificate_validity_.issued_ms);
+    listener.set_certificate_expires_ms(certificate_validity_.expires_ms);
   }
   router_.set_listeners(listeners_);
 }
@@ -382,6 +395,7 @@ void RouterProcessImpl::serve_node_frames() {
 
 void RouterProcessImpl::tick() {
   router_.on_tick();
+  certificate_.on_tick(clock_.now());
   if (router_.catalog().state().users().count() > 0 && !std::exchange(has_seen_users_, true))
     warn_of_open_node_ports(config_, log_);
   clients_.set_max_connections(router_.share_descriptors(client_descriptors(nodes_.size())));
@@ -407,7 +421,7 @@ Status RouterProcessImpl::reload(const ClusterConfig& config) {
 }
 
 void RouterProcessImpl::stop(int signal) {
-  if (state_ == State::kDraining) state_deadline_ = {};
+  if (state_ == State::kDraining || state_ == State::kLeaving) state_deadline_ = {};
   if (state_ != State::kServing) return;
   log_.info("router_stopping", {{"signal", signal}, {"sessions", router_.session_count()}});
   // A refused TCP connection makes every client retry, which an error in the handshake does not.
@@ -420,6 +434,12 @@ void RouterProcessImpl::stop(int signal) {
 void RouterProcessImpl::continue_shutdown(TimePoint now) {
   if (state_ == State::kDraining &&
       ((router_.drained() && management_.idle()) || now >= state_deadline_)) {
+    router_.close_sessions();
+    state_ = State::kLeaving;
+  }
+  if (state_ == State::kLeaving &&
+      ((router_.drained() && !router_.has_leaving_sessions()) || now >= state_deadline_)) {
+    router_.end_grace_period();
     router_.close_sessions();
     state_ = State::kLingering;
     state_deadline_ = now + kLinger;

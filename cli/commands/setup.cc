@@ -1,11 +1,13 @@
 #include <algorithm>
 #include <cctype>
+#include <sstream>
 #include <string>
 
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
 #include "cli/setup/cluster_directory.h"
 #include "cli/setup/doctor.h"
+#include "cli/setup/etcd_member.h"
 #include "cli/setup/installer.h"
 #include "cli/setup/setup_files.h"
 #include "cli/terminal/exit_codes.h"
@@ -31,6 +33,9 @@ class ClusterInit final : public Command {
         init_.etcd,
         {"etcd", 0, "FILE",
          "use an existing etcd; FILE has the settings that belong under replication.etcd"});
+    options.list(init_.etcd_networks,
+                 {"etcd-network", 0, "CIDR",
+                  "let only this network reach etcd; repeatable, and replaces the earlier ones"});
     options.size(
         init_.memory,
         {"memory", 0, "SIZE", "each machine's memory, at least 1GiB (for a new cluster: 2GiB)"},
@@ -89,6 +94,35 @@ class ClusterInstall final : public Command {
   bool yes_ = false;
 };
 
+class ClusterJoinEtcd final : public Command {
+ public:
+  void declare(OptionTable& /*options*/) override {}
+
+  int run(Console& console) override {
+    const auto variable = [](const char* name) { return environment(name).value_or(""); };
+    const std::string name = variable("ETCD_NAME");
+    const std::string client_port = port_of(variable("ETCD_ADVERTISE_CLIENT_URLS"));
+    EtcdConfig others;
+    others.ca_file = variable("ETCD_PEER_TRUSTED_CA_FILE");
+    others.certificate_file = variable("ETCD_PEER_CERT_FILE");
+    others.key_file = variable("ETCD_PEER_KEY_FILE");
+    std::map<std::string, std::string> members;
+    std::istringstream entries(variable("ETCD_INITIAL_CLUSTER"));
+    for (std::string member, url;
+         std::getline(entries, member, '=') && std::getline(entries, url, ',');) {
+      members[member] = url;
+      if (member != name)
+        others.endpoints.push_back(make_address("https://", host_of(url), client_port));
+    }
+    if (!members.contains(name))
+      return fail(console, "ETCD_INITIAL_CLUSTER does not list the member in ETCD_NAME",
+                  kExitUsage);
+    const Result<std::string> settings = join_etcd(console, name, members, others);
+    if (!settings) return kExitInterrupted;
+    return console.write(*settings) ? kExitOk : output_failed(console);
+  }
+};
+
 class DoctorCommand final : public Command {
  public:
   void declare(OptionTable& options) override {
@@ -123,7 +157,7 @@ std::vector<CommandEntry> setup_commands() {
        "to add or remove machines, to renew certificates, or after you have edited that file. Then "
        "install the bundles that have changed. See docs/how-to/set-up-a-cluster.md.\n\n"
        "Examples:\n"
-       "  segue cluster init mq1 mq2 mq3 --memory 8GiB\n"
+       "  segue cluster init mq1 mq2 mq3 --memory 8GiB --etcd-network 10.0.0.0/24\n"
        "  sudo segue cluster init mq1 mq2 mq3 --from /etc/segue/cluster.yaml\n"
        "  segue cluster init mq4 --remove mq3\n"
        "  segue cluster init --renew\n",
@@ -136,7 +170,15 @@ std::vector<CommandEntry> setup_commands() {
        "Both are moved aside, not deleted.\n\n"
        "Example:\n"
        "  sudo segue cluster install mq1.bundle\n",
-       make_command<ClusterInstall>}};
+       make_command<ClusterInstall>},
+      {"cluster join-etcd", "prepare an empty etcd member in a container",
+       "The container image runs this command before it starts an etcd member that has no data. It "
+       "reads etcd's environment variables. If the member has run before, the command waits for a "
+       "quorum, has the member accepted under a new identity, and prints the variables for "
+       "joining. For a new etcd, it prints nothing.\n\n"
+       "Example:\n"
+       "  segue cluster join-etcd\n",
+       make_command<ClusterJoinEtcd>}};
 }
 
 }  // namespace segue::cli

@@ -20,6 +20,8 @@ inline constexpr const char* kPasswordFile = "admin-password";
 /// The environment of the router and the node, and that of the etcd member if there is one.
 inline constexpr const char* kEnvironmentFile = "environment";
 inline constexpr const char* kEtcdFile = "etcd.env";
+/// The networks that may reach etcd, separated by white space. Without this file, all may.
+inline constexpr const char* kEtcdNetworksFile = "etcd-networks";
 
 /// The ports of Segue's own etcd. Debian's etcd service has 2379 and 2380.
 inline constexpr const char* kEtcdClientPort = "7379";

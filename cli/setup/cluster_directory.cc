@@ -13,6 +13,7 @@
 #include "cli/setup/bundle.h"
 #include "cli/setup/certificates.h"
 #include "cli/setup/cluster_layout.h"
+#include "cli/setup/etcd_filter.h"
 #include "cli/setup/etcd_member.h"
 #include "cli/setup/machine.h"
 #include "cli/setup/setup_files.h"
@@ -74,7 +75,9 @@ class ClusterDirectory {
     if (is_new_ || layout_ != before) text_ = kLayoutHeader + yaml_text(layout_);
     SEGUE_RETURN_IF_ERROR(parse_layout(path(kConfigFile)));
     SEGUE_RETURN_IF_ERROR(check_exposure(config_));
+    SEGUE_RETURN_IF_ERROR(choose_etcd_networks());
     if (is_new_) SEGUE_RETURN_IF_ERROR(create_secrets());
+    if (!etcd_networks_.empty()) SEGUE_RETURN_IF_ERROR(save(kEtcdNetworksFile, etcd_networks_));
     SEGUE_RETURN_IF_ERROR(save_login());
     SEGUE_RETURN_IF_ERROR(save(kRetiredFile, fmt::format("{}\n", fmt::join(retired_, " "))));
     // The configuration is saved after the secrets, because it marks the directory as complete.
@@ -206,6 +209,19 @@ class ClusterDirectory {
     return {};
   }
 
+  Status choose_etcd_networks() {
+    if (!options_.etcd_networks.empty()) {
+      if (!has_own_etcd(layout_))
+        return init_error("--etcd-network applies only to the etcd that Segue runs itself");
+      etcd_networks_ = fmt::format("{}\n", fmt::join(options_.etcd_networks, "\n"));
+    } else if (may_exist(path(kEtcdNetworksFile))) {
+      SEGUE_ASSIGN_OR_RETURN(earlier, read_setup_file(path(kEtcdNetworksFile)));
+      etcd_networks_ = earlier;
+    }
+    const Status valid = parse_networks(etcd_networks_).status();
+    return valid ? valid : init_error("the networks of etcd: " + valid.message());
+  }
+
   Status enable_protocol(std::string_view protocol) {
     if (!anonymous_user(config_, protocol).empty()) {
       return init_error(
@@ -265,9 +281,27 @@ class ClusterDirectory {
     const Result<std::string> hash = read_setup_file(path(kPasswordHashFile));
     password_hash_ = hash && verify_password(password_, *hash) ? *hash : hash_password(password_);
     SEGUE_RETURN_IF_ERROR(save(kPasswordHashFile, password_hash_));
-    SEGUE_ASSIGN_OR_RETURN(secret, read_secret_key(config_.security.router_key_file));
-    SEGUE_RETURN_IF_ERROR(save(kRouterPublicKeyFile, "public " + public_key_of(secret) + "\n"));
+    SEGUE_RETURN_IF_ERROR(save_router_public_keys());
     return save(kLoginFile, login_settings(std::filesystem::absolute(options_.directory), ""));
+  }
+
+  /// Adds the routers' key to the keys that `segue` accepts. An earlier key stays until the
+  /// operator removes it, because each router uses it until its new bundle is installed.
+  Status save_router_public_keys() const {
+    SEGUE_ASSIGN_OR_RETURN(secret, read_secret_key(config_.security.router_key_file));
+    const std::string current = public_key_of(secret);
+    std::string lines = "public " + current + "\n";
+    if (const auto listed = read_public_keys(path(kRouterPublicKeyFile)); listed && !is_new_) {
+      for (const std::string& key : *listed) {
+        if (key == current) continue;
+        lines += "public " + key + "\n";
+        console_.note(fmt::format(
+            "segue: note: {} also lists the earlier key {}. Once all routers use the new key, "
+            "delete that line, run this command again, and install the bundles",
+            path(kRouterPublicKeyFile), key));
+      }
+    }
+    return save(kRouterPublicKeyFile, lines);
   }
 
   /// Returns the settings of `segue` for keys in `directory`. It tries the router on `host` first.
@@ -337,6 +371,7 @@ class ClusterDirectory {
                     password_hash_);
     if (has_own_etcd(layout_) && etcd_members(config_).contains(node.id))
       bundle.files[kEtcdFile] = etcd_settings(config_, node);
+    if (!etcd_networks_.empty()) bundle.files[kEtcdNetworksFile] = etcd_networks_;
     return bundle;
   }
 
@@ -390,6 +425,7 @@ class ClusterDirectory {
   JsonValue layout_;
   ClusterConfig config_;
   std::set<std::string> retired_;
+  std::string etcd_networks_;                    // the content of kEtcdNetworksFile
   std::map<std::string, std::string> imported_;  // the files of --from and --etcd, by name
   std::string user_ = "admin";
   std::string password_;

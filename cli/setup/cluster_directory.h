@@ -16,8 +16,9 @@ inline constexpr const char* kAuthorityKeyFile = "cluster-ca.key";
 /// The arguments of `segue cluster init`.
 struct InitOptions {
   std::string directory = "segue-cluster";
-  std::vector<std::string> hosts;    // to add, unless the cluster has them
-  std::vector<std::string> removed;  // hosts to remove
+  std::vector<std::string> hosts;          // to add, unless the cluster has them
+  std::vector<std::string> removed;        // hosts to remove
+  std::vector<std::string> etcd_networks;  // replace the earlier ones, unless this is empty
   bool renew = false;
   bool mqtt = false;  // these two add listeners to every router
   bool stomp = false;

@@ -17,6 +17,7 @@
 
 #include "cli/args/command.h"
 #include "cli/setup/bundle.h"
+#include "cli/setup/etcd_filter.h"
 #include "cli/setup/etcd_member.h"
 #include "cli/setup/machine.h"
 #include "cli/setup/running_servers.h"
@@ -111,6 +112,7 @@ class Doctor {
       ask_etcd();
       check_peers();
       check_etcd();
+      check_etcd_exposure();
       check_memory();
       check_descriptors();
       for (const NodeConfig& node : config_.nodes) {
@@ -182,6 +184,7 @@ class Doctor {
     for (const NodeConfig& node : config_.nodes) {
       if (is_on_this_machine(node.endpoint)) own.push_back(node.id);
     }
+    if (!own.empty()) forget_other_roles(/*has_node=*/config_.find_node(own.back()) != nullptr);
     if (own.empty()) {
       problem("configuration", "no router or node has an address of this machine",
               "check the endpoints in " + path_ + ", and that their host names resolve");
@@ -190,6 +193,18 @@ class Doctor {
     finish("configuration",
            fmt::format("{}; this machine has {}", config_.summary(), fmt::join(own, ", ")));
     return true;
+  }
+
+  /// Drops the settings that only a missing role uses. A container does not get their files.
+  void forget_other_roles(bool has_node) {
+    if (!has_router_) {
+      config_.security.router_key_file = config_.security.client_keys_file = "";
+      config_.tls = {};
+      config_.oauth = {};
+    }
+    if (has_node) return;
+    config_.replication.etcd = {};
+    config_.definitions.clear();
   }
 
   /// Checks the links that `systemctl enable` creates.
@@ -242,11 +257,11 @@ class Doctor {
          std::set{config_.tls.certificate_file, config_.replication.etcd.certificate_file}) {
       const Result<std::string> pem = read_setup_file(path);
       if (!pem) continue;
-      const std::int64_t expires_ms = certificate_expiry_ms(*pem);
-      if (expires_ms == 0)
+      const Validity validity = certificate_validity(*pem);
+      if (validity.expires_ms == 0)
         problem("files", path + " contains no certificate",
                 "replace it, or run `sudo segue cluster install` again");
-      if (const std::string text = certificate_problem(expires_ms, SystemClock().wall_ms());
+      if (const std::string text = certificate_problem(validity, SystemClock().wall_ms());
           !text.empty())
         problem("files", path + ": " + text);
     }
@@ -385,7 +400,9 @@ class Doctor {
   void check_reports(const std::map<std::string, v1::NodeState>& states,
                      const std::set<std::string>& routers) {
     for (const RouterConfig& router : config_.routers) {
-      if (routers.contains(router.id) || dead_hosts_.contains(host_of(router.endpoint))) continue;
+      if (routers.contains(router.id) || router.id == kPlaceholderRouter ||
+          dead_hosts_.contains(host_of(router.endpoint)))
+        continue;
       problem("peers", fmt::format("router {} is connected to no node", router.id),
               fmt::format("start or restart its service, segue-router@{}", router.id));
     }
@@ -451,6 +468,16 @@ class Doctor {
                 "the files under replication.etcd");
     }
     if (healthy > 0) finish("etcd", counted(healthy, "healthy member"));
+  }
+
+  void check_etcd_exposure() {
+    if (!is_package() || !may_exist(installed_path(kEtcdFile)) || has_etcd_filter() ||
+        !has_handshake_fault("/usr/bin/etcd"))
+      return;
+    print_finding("WARNING", "etcd",
+                  "anyone who can reach the ports of this etcd can crash it (CVE-2024-24783)",
+                  "run `segue cluster init --etcd-network NETWORK`, and install the bundles; see "
+                  "docs/security.md#etcd");
   }
 
   /// Compares the memory limits of this machine's members with the memory that they can get.

@@ -23,6 +23,8 @@ constexpr int kEtcdRetryMs = 500;
 constexpr std::chrono::seconds kEtcdStartTime{15};
 // etcd refuses a new member until the others have been connected for 5 seconds.
 constexpr std::chrono::seconds kEtcdChangeTime{30};
+// Gives the other members time to answer, if all containers start together.
+constexpr std::chrono::seconds kEtcdFoundingDelay{10};
 
 struct EtcdMember {
   std::string id;
@@ -34,13 +36,21 @@ struct EtcdMember {
 /// Reads and changes the list of members, through those on other machines.
 class EtcdMembership {
  public:
-  EtcdMembership(Console& console, const ClusterConfig& config, const Bundle& bundle)
-      : console_(console), config_(config), bundle_(bundle), wanted_(etcd_members(config)) {}
+  struct Options {
+    EtcdConfig etcd;                            // with the endpoints of the other members
+    std::string name;                           // of this machine's member
+    std::map<std::string, std::string> wanted;  // the peer URL of each member, by name
+    /// The names of members to remove, together with those that are not wanted. If unset, no other
+    /// machine's member is removed.
+    std::optional<std::set<std::string>> retired = {};
+  };
+
+  EtcdMembership(Console& console, Options options)
+      : console_(console), options_(std::move(options)) {}
 
   /// Returns the members as a member on another machine knows them, or nothing if none answers.
   std::vector<EtcdMember> list() {
-    for (const std::string& endpoint : config_.replication.etcd.endpoints) {
-      if (host_of(endpoint) == bundle_.host) continue;
+    for (const std::string& endpoint : options_.etcd.endpoints) {
       endpoint_ = endpoint;
       const Result<JsonValue> reply = call(endpoint, "list", "{}");
       if (!reply || !reply->contains("members")) continue;
@@ -62,19 +72,21 @@ class EtcdMembership {
 
   /// Changes the members until the list has a place for this machine that was never used, and
   /// returns that list. `is_used` tells that this machine has run as the member that is listed.
+  /// Returns IO_ERROR if etcd does not make the change in time.
   Result<std::vector<EtcdMember>> make_place(bool is_used) {
-    const std::string& own_url = wanted_.at(bundle_.node);
+    const std::string& own_url = options_.wanted.at(options_.name);
     const TimePoint deadline = SystemClock().now() + kEtcdChangeTime;
     Status last(Code::kIoError, "no member answers");
     for (; SystemClock().now() < deadline && !console_.stop_requested();
          console_.wait_readable(-1, kEtcdRetryMs)) {
       const std::vector<EtcdMember> members = list();
       if (members.empty()) continue;
-      SEGUE_RETURN_IF_ERROR(check_known(members));
+      if (options_.retired) SEGUE_RETURN_IF_ERROR(check_known(members));
       std::vector<EtcdMember> obsolete = members;
       std::erase_if(obsolete, [&](const EtcdMember& member) {
         if (member.peer_url == own_url) return !is_used && !member.has_started;
-        return !bundle_.retired.contains(member.name) && !name_of(member).empty();
+        return !options_.retired ||
+               (!options_.retired->contains(member.name) && !name_of(member).empty());
       });
       if (!obsolete.empty()) {
         last = remove_one(obsolete);
@@ -85,21 +97,25 @@ class EtcdMembership {
         return members;
       }
     }
-    return Status(Code::kPreconditionFailed,
-                  fmt::format("cannot join etcd: {}. Start segue-etcd on the other machines, and "
-                              "repeat this command. If most of them are lost, see "
-                              "docs/how-to/set-up-a-cluster.md#replace-two-machines",
-                              last.message()));
+    return Status(Code::kIoError, last.message());
   }
 
-  /// Returns the member's name, or the one that it will have. It is empty if neither is known.
-  std::string name_of(const EtcdMember& member) const {
-    const auto wanted = std::ranges::find_if(
-        wanted_, [&](const auto& entry) { return entry.second == member.peer_url; });
-    return wanted == wanted_.end() ? member.name : wanted->first;
+  /// Returns the value of ETCD_INITIAL_CLUSTER for joining `members`.
+  std::string initial_cluster(const std::vector<EtcdMember>& members) const {
+    std::vector<std::string> entries;
+    for (const EtcdMember& member : members)
+      entries.push_back(name_of(member) + "=" + member.peer_url);
+    return fmt::to_string(fmt::join(entries, ","));
   }
 
  private:
+  /// Returns the member's name, or the one that it will have. It is empty if neither is known.
+  std::string name_of(const EtcdMember& member) const {
+    const auto wanted = std::ranges::find_if(
+        options_.wanted, [&](const auto& entry) { return entry.second == member.peer_url; });
+    return wanted == options_.wanted.end() ? member.name : wanted->first;
+  }
+
   /// Tries each of `members`, because etcd keeps a running member until the dead ones are removed.
   Status remove_one(const std::vector<EtcdMember>& members) {
     Status removed;
@@ -107,7 +123,7 @@ class EtcdMembership {
       removed =
           call(endpoint_, "remove", fmt::format(R"({{"ID":{}}})", json_quoted(member.id))).status();
       if (!removed) continue;
-      console_.write(fmt::format("Removed the old etcd member at {}.\n", member.peer_url));
+      console_.note(fmt::format("Removed the old etcd member at {}.", member.peer_url));
       break;
     }
     return removed;
@@ -116,8 +132,8 @@ class EtcdMembership {
   /// Keeps an old bundle from displacing a machine that has been added since.
   Status check_known(const std::vector<EtcdMember>& members) const {
     for (const EtcdMember& member : members) {
-      if (member.name.empty() || wanted_.contains(member.name) ||
-          bundle_.retired.contains(member.name))
+      if (member.name.empty() || options_.wanted.contains(member.name) ||
+          options_.retired->contains(member.name))
         continue;
       return {Code::kPreconditionFailed,
               fmt::format("this bundle is outdated, because it lacks the etcd member at {}; copy "
@@ -128,7 +144,7 @@ class EtcdMembership {
   }
 
   Result<JsonValue> call(const std::string& endpoint, const char* action, std::string body) const {
-    HttpOptions options = etcd_request(config_.replication.etcd);
+    HttpOptions options = etcd_request(options_.etcd);
     options.method = "POST";
     options.json = std::move(body);
     const HttpResponse response =
@@ -139,14 +155,48 @@ class EtcdMembership {
   }
 
   Console& console_;
-  const ClusterConfig& config_;
-  const Bundle& bundle_;
-  const std::map<std::string, std::string> wanted_;
+  const Options options_;
   std::string endpoint_;  // of the member that answered last
 };
 
-/// Deletes the member's data, and makes its next start join `members`, each of which is NAME=URL.
-Status prepare_to_join(const std::vector<std::string>& members, const ServiceUser& user) {
+/// What the other members know of a member that has no data.
+enum class Listing {
+  kNoAnswer,
+  kAsFounder,  // they are forming a new etcd, and this member has yet to start
+  kAsLost,     // it has run before, or has already been removed or added again
+};
+
+/// Asks on the peer ports, which answer even while their members lack a quorum.
+Listing find_listing(const EtcdMembership::Options& options) {
+  Listing listing = Listing::kNoAnswer;
+  const std::string& own_url = options.wanted.at(options.name);
+  for (const auto& [name, url] : options.wanted) {
+    if (url == own_url) continue;
+    const HttpResponse response = HttpClient().send(url + "/members", etcd_request(options.etcd));
+    const Result<JsonValue> members = parse_json(response.body);
+    if (response.status != 200 || !members || !members->is_array()) continue;
+    // While a member reads its log, its list is still incomplete.
+    const bool has_run = std::ranges::any_of(
+        *members, [](const JsonValue& member) { return member.contains("clientURLs"); });
+    const auto own = std::ranges::find_if(*members, [&](const JsonValue& member) {
+      return member.value("/peerURLs/0"_json_pointer, "") == own_url;
+    });
+    if (own != members->end() && own->contains("name") && !own->contains("clientURLs")) {
+      listing = Listing::kAsFounder;
+    } else if (has_run) {
+      return Listing::kAsLost;
+    }
+  }
+  return listing;
+}
+
+std::string join_settings(const std::string& initial_cluster) {
+  return fmt::format("ETCD_INITIAL_CLUSTER_STATE=existing\nETCD_INITIAL_CLUSTER='{}'\n",
+                     initial_cluster);
+}
+
+/// Deletes the member's data, and makes its next start join the running members.
+Status prepare_to_join(const std::string& initial_cluster, const ServiceUser& user) {
   const std::string directory = kEtcdDirectory;
   std::error_code error;
   std::filesystem::create_directory(directory, error);
@@ -157,10 +207,7 @@ Status prepare_to_join(const std::vector<std::string>& members, const ServiceUse
   if (error)
     return {Code::kIoError, fmt::format("cannot empty {}: {}", directory, error.message())};
   // This file is beside the data, so that emptying the directory on all machines forms a new etcd.
-  return replace_file(
-      directory + "/join.env",
-      fmt::format("ETCD_INITIAL_CLUSTER_STATE=existing\nETCD_INITIAL_CLUSTER='{}'\n",
-                  fmt::join(members, ",")));
+  return replace_file(directory + "/join.env", join_settings(initial_cluster));
 }
 
 }  // namespace
@@ -230,7 +277,9 @@ Status start_etcd_member(Console& console, const ClusterConfig& config, const Bu
                          const ServiceUser& user, bool may_found) {
   const bool has_data = may_exist(kEtcdDirectory + std::string("/data/member/wal"));
   if (has_data) SEGUE_RETURN_IF_ERROR(systemctl({"start", "segue-etcd"}));
-  EtcdMembership membership(console, config, bundle);
+  EtcdConfig others = config.replication.etcd;
+  std::erase_if(others.endpoints, [&](const auto& url) { return host_of(url) == bundle.host; });
+  EtcdMembership membership(console, {others, bundle.node, etcd_members(config), bundle.retired});
   if (has_data && membership.has_joined()) return {};
   if (membership.list().empty()) {
     if (!has_data && !may_found) {
@@ -253,14 +302,42 @@ Status start_etcd_member(Console& console, const ClusterConfig& config, const Bu
     if (membership.has_joined() || console.stop_requested()) return {};
   }
   // A member that has forgotten its votes, or cannot start, must join under a new identity.
-  SEGUE_ASSIGN_OR_RETURN(members, membership.make_place(has_data));
+  const Result<std::vector<EtcdMember>> members = membership.make_place(has_data);
+  if (members.status().code() == Code::kIoError) {
+    return {Code::kPreconditionFailed,
+            fmt::format("cannot join etcd: {}. Start segue-etcd on the other machines, and repeat "
+                        "this command. If most of them are lost, see "
+                        "docs/how-to/set-up-a-cluster.md#replace-two-machines",
+                        members.status().message())};
+  }
+  if (!members) return members.status();
   SEGUE_RETURN_IF_ERROR(systemctl({"stop", "segue-etcd"}));
   if (has_data) console.write("Deleting this machine's etcd data, which etcd no longer accepts.\n");
-  std::vector<std::string> urls;
-  for (const EtcdMember& member : members)
-    urls.push_back(membership.name_of(member) + "=" + member.peer_url);
-  SEGUE_RETURN_IF_ERROR(prepare_to_join(urls, user));
+  SEGUE_RETURN_IF_ERROR(prepare_to_join(membership.initial_cluster(*members), user));
   return systemctl({"start", "segue-etcd"});
+}
+
+Result<std::string> join_etcd(Console& console, const std::string& name,
+                              const std::map<std::string, std::string>& members,
+                              const EtcdConfig& others) {
+  const EtcdMembership::Options options{others, name, members};
+  EtcdMembership membership(console, options);
+  bool has_run = false;
+  const TimePoint founding_time = SystemClock().now() + kEtcdFoundingDelay;
+  for (; !console.stop_requested(); console.wait_readable(-1, kEtcdRetryMs)) {
+    const Listing listing = find_listing(options);
+    if (listing == Listing::kAsFounder) return std::string();
+    has_run |= listing == Listing::kAsLost;
+    if (!has_run && SystemClock().now() >= founding_time) return std::string();
+    if (listing == Listing::kNoAnswer) continue;
+    const Result<std::vector<EtcdMember>> joined = membership.make_place(/*is_used=*/false);
+    if (joined) return join_settings(membership.initial_cluster(*joined));
+    console.note(fmt::format(
+        "segue: this etcd member has lost its data, and waits for a quorum to rejoin: {}. If most "
+        "members have lost theirs, see docs/how-to/respond-to-failures.md#etcd-is-down",
+        joined.status().message()));
+  }
+  return Status(Code::kConnectionForced, "interrupted");
 }
 
 }  // namespace segue::cli

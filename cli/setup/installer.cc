@@ -10,6 +10,7 @@
 
 #include "cli/args/command.h"
 #include "cli/setup/bundle.h"
+#include "cli/setup/etcd_filter.h"
 #include "cli/setup/etcd_member.h"
 #include "cli/setup/machine.h"
 #include "cli/setup/running_servers.h"
@@ -122,6 +123,7 @@ class Installer {
     }
     if (has_etcd() && !may_exist("/usr/bin/etcd"))
       return refuse("etcd is not installed; run `sudo apt install etcd-server`");
+    SEGUE_RETURN_IF_ERROR(check_etcd_networks(config_, bundle_.file(kEtcdNetworksFile)));
     for (const std::string& path : configured_files(config_)) {
       const std::string name = std::filesystem::path(path).filename();
       if ((path != installed_path(name) || !bundle_.files.contains(name)) && !may_exist(path))
@@ -216,6 +218,7 @@ class Installer {
     std::vector<std::string> units = {"segue-node@" + bundle_.node};
     if (!bundle_.router.empty()) units.push_back("segue-router@" + bundle_.router);
     if (has_etcd()) {
+      SEGUE_RETURN_IF_ERROR(install_etcd_filter(bundle_.file(kEtcdNetworksFile)));
       // A cluster from which machines were removed has most likely run before.
       const bool may_found = bundle_.retired.empty() || confirmed_;
       SEGUE_RETURN_IF_ERROR(start_etcd_member(console_, config_, bundle_, user_, may_found));

@@ -13,6 +13,7 @@ EndpointMap configured_nodes(const ClusterConfig& config) {
 EndpointMap configured_routers(const ClusterConfig& config) {
   EndpointMap routers;
   for (const RouterConfig& router : config.routers) routers[router.id] = router.endpoint;
+  routers.erase(kPlaceholderRouter);
   return routers;
 }
 

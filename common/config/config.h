@@ -21,6 +21,10 @@ namespace segue {
 /// The value of `memory_limit: auto` until load_server_config() replaces it with a size.
 inline constexpr std::uint64_t kAutoMemoryLimit = UINT64_MAX;
 
+/// The id of an entry that stands for routers whose ids are not known in advance. A new cluster
+/// does not wait for it.
+inline constexpr const char* kPlaceholderRouter = "placeholder";
+
 /// A process that clients connect to.
 struct RouterConfig {
   std::string id;

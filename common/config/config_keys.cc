@@ -60,7 +60,9 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_FIELD(definitions)},
 
     {"routers[].id", kId, true, "", kNone, kNone, "",
-     "Router id, passed to segue-router with --id.", SEGUE_ELEMENT_FIELD(routers, id)},
+     "Router id, passed to segue-router with --id. The id `placeholder` stands for routers whose "
+     "ids are not known in advance.",
+     SEGUE_ELEMENT_FIELD(routers, id)},
     {"routers[].endpoint", kEndpoint, true, "", kNone, kNone, "",
      "Address that clients connect to: tcp://host:port, ipc://path or ipc://@name.",
      SEGUE_ELEMENT_FIELD(routers, endpoint)},

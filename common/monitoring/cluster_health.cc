@@ -116,21 +116,36 @@ void add_replication_alarms(const v1::ClusterStatusOk& cluster, std::vector<Alar
     alarms.push_back({v1::ALARM_UNDER_REPLICATED, "",
                       "a replica is missing or out of sync in " + counted(count, "shard"), false});
   }
+  std::map<std::string, std::vector<std::string>> reporters;  // by the URL of an etcd member
   for (const v1::NodeDescription& node : cluster.nodes()) {
-    if (node.etcd_problem().empty()) continue;
-    alarms.push_back({v1::ALARM_ETCD, node.id(), node.etcd_problem(), false});
+    if (!node.etcd_problem().empty())
+      alarms.push_back({v1::ALARM_ETCD, node.id(), node.etcd_problem(), false});
+    for (const std::string& url : node.unhealthy_etcd_members())
+      reporters[url].push_back(node.id());
+  }
+  for (const auto& [url, nodes] : reporters) {
+    alarms.push_back(
+        {v1::ALARM_ETCD_MEMBER, "",
+         fmt::format("the etcd member at {} has been unreachable or unhealthy for over a minute, "
+                     "as seen from {}. Repair it before another member fails "
+                     "(docs/how-to/respond-to-failures.md#an-etcd-member-is-down)",
+                     printable(url), fmt::join(nodes, ", ")),
+         false});
   }
 }
 
 void add_certificate_alarms(const v1::ClusterStatusOk& cluster, std::vector<Alarm>& alarms) {
-  std::map<std::string, std::int64_t> expiries;  // by member
-  for (const auto& node : cluster.nodes()) expiries[node.id()] = node.certificate_expires_ms();
+  std::map<std::string, Validity> certificates;  // by member
+  const auto add = [&](const std::string& member, const auto& holder) {
+    if (holder.certificate_expires_ms() != 0)
+      certificates[member] = {holder.certificate_issued_ms(), holder.certificate_expires_ms()};
+  };
+  for (const auto& node : cluster.nodes()) add(node.id(), node);
   for (const v1::RouterDescription& router : cluster.routers()) {
-    for (const v1::Listener& listener : router.listeners())
-      expiries[router.id()] = std::max(expiries[router.id()], listener.certificate_expires_ms());
+    for (const v1::Listener& listener : router.listeners()) add(router.id(), listener);
   }
-  for (const auto& [member, expires_ms] : expiries) {
-    std::string problem = certificate_problem(expires_ms, cluster.wall_ms());
+  for (const auto& [member, validity] : certificates) {
+    std::string problem = certificate_problem(validity, cluster.wall_ms());
     if (!problem.empty()) alarms.push_back({v1::ALARM_CERTIFICATE, member, problem, false});
   }
 }
@@ -269,9 +284,13 @@ std::string resize_problem(const v1::NodeDescription& node) {
       human_duration(node.resize_ms()));
 }
 
-std::string certificate_problem(std::int64_t expires_ms, std::int64_t now_ms) {
-  constexpr std::chrono::milliseconds kNotice = std::chrono::days(31);
-  if (expires_ms == 0 || expires_ms > now_ms + kNotice.count()) return {};
+std::string certificate_problem(Validity validity, std::int64_t now_ms) {
+  constexpr std::chrono::milliseconds kMaxNotice = std::chrono::days(31);
+  const auto [issued_ms, expires_ms] = validity;
+  // certbot and cert-manager renew a certificate when a third of its lifetime is left.
+  const std::int64_t notice_ms =
+      std::clamp<std::int64_t>((expires_ms - issued_ms) / 4, 0, kMaxNotice.count());
+  if (expires_ms == 0 || expires_ms > now_ms + notice_ms) return {};
   std::string time;
   append_time(time, expires_ms);
   return fmt::format(
@@ -371,7 +390,8 @@ bool degraded(const v1::ClusterStatusOk& cluster) {
   if (std::ranges::any_of(cluster.nodes(), is_blocked)) return true;
   return std::ranges::any_of(alarms_of(cluster), [](const Alarm& alarm) {
     return alarm.kind == v1::ALARM_UNDER_REPLICATED || alarm.kind == v1::ALARM_ETCD ||
-           alarm.kind == v1::ALARM_SLOW_NODE || alarm.kind == v1::ALARM_COPY_SET_ASIDE;
+           alarm.kind == v1::ALARM_ETCD_MEMBER || alarm.kind == v1::ALARM_SLOW_NODE ||
+           alarm.kind == v1::ALARM_COPY_SET_ASIDE;
   });
 }
 

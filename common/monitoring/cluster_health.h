@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/catalog/replica_sets.h"
+#include "common/certificates/certificate_expiry.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue {
@@ -84,9 +85,9 @@ std::string set_aside_problem(const v1::NodeDescription& node);
 /// Returns the problem and its remedy if one of the node's old partitions has been draining for two
 /// minutes, or else an empty string. Names no queue, because every user may read the status.
 std::string resize_problem(const v1::NodeDescription& node);
-/// Returns a warning and its remedy if a certificate expires within 31 days of `now_ms`, or else an
-/// empty string. An `expires_ms` of 0 means that there is no certificate.
-std::string certificate_problem(std::int64_t expires_ms, std::int64_t now_ms);
+/// Returns a warning if a certificate has less than 31 days and less than a quarter of its lifetime
+/// left. Otherwise returns an empty string.
+std::string certificate_problem(Validity validity, std::int64_t now_ms);
 /// Lists the members of each version, or returns an empty string if all run the same version.
 std::string version_problem(const v1::ClusterStatusOk& cluster);
 

@@ -74,6 +74,7 @@ Status remove_member(const CatalogState& state, MemberMap& members, const std::s
         fmt::format("node {0} still {1}; run `segue node drain {0} --wait` first", node, duty));
   }
   members[node].set_state(v1::NodeMember::STATE_REMOVED);
+  members[node].set_drained_automatically(false);
   return {};
 }
 
@@ -141,10 +142,14 @@ Result<MemberMap> members_after(const CatalogState& state, const v1::ClusterChan
   for (const std::string& node : change.cancel_drain()) {
     SEGUE_RETURN_IF_ERROR(check_is_member(members, node));
     members[node].set_state(v1::NodeMember::STATE_ACTIVE);
+    members[node].set_drained_automatically(false);
   }
   for (const std::string& node : change.drain()) {
     SEGUE_RETURN_IF_ERROR(check_is_member(members, node));
-    members[node].set_state(v1::NodeMember::STATE_DRAINING);
+    v1::NodeMember& member = members[node];
+    if (member.state() == v1::NodeMember::STATE_ACTIVE || !change.automatic())
+      member.set_drained_automatically(change.automatic());
+    member.set_state(v1::NodeMember::STATE_DRAINING);
   }
   SEGUE_RETURN_IF_ERROR(check_room_for_replicas(state, members));
   if (std::ranges::any_of(members, is_active_member)) return members;

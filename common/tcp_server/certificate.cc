@@ -5,7 +5,6 @@
 #include <boost/asio/ssl/context.hpp>
 #include <sstream>
 
-#include "common/certificates/certificate_expiry.h"
 #include "common/process/regular_file.h"
 
 namespace segue::tcp {
@@ -70,7 +69,7 @@ Result<Certificate> load_certificate(const TlsConfig& config) {
   if (!key) return invalid(key_file, key.status().message());
   const auto context = std::make_shared<asio::ssl::context>(asio::ssl::context::tls_server);
   const Certificate certificate{
-      {context, context->native_handle()}, !client_ca_file.empty(), certificate_expiry_ms(*chain)};
+      {context, context->native_handle()}, !client_ca_file.empty(), certificate_validity(*chain)};
   set_protocol_options(context->native_handle());
   SEGUE_RETURN_IF_ERROR(set_ciphers(context->native_handle(), config.ciphers));
   // Without a callback, OpenSSL would ask for an encrypted key's passphrase on the terminal.
@@ -88,6 +87,15 @@ Result<Certificate> load_certificate(const TlsConfig& config) {
   context->add_certificate_authority(asio::buffer(*authorities), error);
   if (error) return invalid(client_ca_file, "not a list of PEM certificates: " + error.message());
   return certificate;
+}
+
+std::size_t hash_certificate_files(const TlsConfig& config) {
+  std::string contents;
+  for (const std::string& path :
+       {config.certificate_file, config.key_file, config.client_ca_file}) {
+    if (const Result<std::string> pem = read_regular_file(path, kMaxPemBytes)) contents += *pem;
+  }
+  return std::hash<std::string>()(contents);
 }
 
 std::string client_name_of(const SSL& connection) {

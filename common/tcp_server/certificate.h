@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/base/status.h"
+#include "common/certificates/certificate_expiry.h"
 #include "common/config/config.h"
 
 namespace segue::tcp {
@@ -18,12 +19,15 @@ namespace segue::tcp {
 struct Certificate {
   std::shared_ptr<SSL_CTX> context;
   bool has_authorities = false;
-  std::int64_t expires_ms = 0;  // of the first certificate in the chain, in Unix milliseconds
+  Validity validity = {};  // of the first certificate in the chain
 };
 
 /// Loads the PEM files that `config` names. Returns INVALID_CONFIG if one is unreadable or
 /// malformed, if the key does not belong to the certificate, or if a cipher is unknown.
 Result<Certificate> load_certificate(const TlsConfig& config);
+
+/// Returns a hash of the contents of those files, which shows when one has changed.
+std::size_t hash_certificate_files(const TlsConfig& config);
 
 /// Holds the certificate that was loaded last. Thread-safe.
 class CurrentCertificate {

@@ -1800,7 +1800,7 @@ components:
         resource:
           enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, router_cut_off,
                  shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside, resize_blocked, certificate,
-                 keys_full, catalog_full]
+                 keys_full, catalog_full, etcd_member]
     Overview:
       type: object
       properties:
@@ -1864,6 +1864,10 @@ components:
         zone: {type: string}
         certificate_expires_ms: {type: integer, description: When the node's certificate for etcd expires. 0 without one.}
         etcd_problem: {type: string, description: "Why the node cannot use etcd, or why replication has not started."}
+        unhealthy_etcd_members:
+          type: array
+          items: {type: string}
+          description: The URLs of the etcd members that have failed the node's health checks for a minute.
         slow_reason: {type: string, description: "The disk or link that makes the node much slower than its peers."}
         down_reason: {type: string, description: "Why the router cannot connect to the node."}
         silent_ms: {type: integer, description: "The time since the router last heard from the node."}

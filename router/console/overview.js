@@ -27,6 +27,7 @@ const ALARMS = {
   certificate: 'Certificate expiry',
   keys_full: 'No room for keys',
   catalog_full: 'Catalog nearly full',
+  etcd_member: 'etcd member down',
 };
 const WARNINGS = ['catalog_full', 'certificate', 'clock_skew', 'keys_full', 'resize_blocked',
   'slow_node', 'under_replicated'];

@@ -403,7 +403,8 @@ void SessionCore::destroy_session(SessionId id) {
   session->output().on_closed(*session, draining_);
   paths_.publish.end_session(*session);
   // A client disconnects when it misses heartbeats because the router is paused.
-  if (draining_ || time_.recent_pause > session->output().heartbeat()) session->set_interrupted();
+  if (draining_ || session->is_leaving() || time_.recent_pause > session->output().heartbeat())
+    session->set_interrupted();
   paths_.delivery.end_session(*session);
   paths_.request.end_session(*session);
   log_closed(*session);
@@ -491,11 +492,6 @@ void SessionCore::close_if_revoked(Session& session) {
   if (!revocation || (paths_.request.has_pending(session) && time_.now < revocation->deadline))
     return;
   session.close(revocation->reason);
-}
-
-void SessionCore::close_all(const Status& reason) {
-  sessions_.for_each([&](Session& session) { session.close(reason); });
-  end_iteration();
 }
 
 }  // namespace segue::router

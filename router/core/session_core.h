@@ -93,9 +93,9 @@ class SessionCore {
   /// Returns the CPU time that the request has taken so far (see RoutingBudget).
   std::uint64_t request(Session& session, v1::Request& request);
   /// Returns false while the router is stopping, because the client can resend after reconnecting.
-  /// A management session cannot resend, and may finish its request.
+  /// A management session cannot resend, and a client that is leaving may finish its work.
   bool accepts_publishes(const Session& session) const {
-    return !draining_ || session.identity().management;
+    return !draining_ || session.identity().management || session.is_leaving();
   }
   /// Leaves the batch unconfirmed unless accepts_publishes().
   void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies,
@@ -154,8 +154,6 @@ class SessionCore {
   void on_users_changed() { users_changed_ = true; }
   /// Ensures that the sessions of a deleted user end even if the name is used again.
   void on_user_deleted(const std::string& name);
-  /// Closes every session and notifies its client.
-  void close_all(const Status& reason);
 
  private:
   /// Calls `next` once the catalog has reached `index`, or closes the session after a timeout.

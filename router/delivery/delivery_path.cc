@@ -102,6 +102,14 @@ std::size_t DeliveryPath::consumer_count(const Session& session) const {
   return state == nullptr ? 0 : state->by_number.size();
 }
 
+std::vector<const Consumer*> DeliveryPath::consumers(const Session& session) const {
+  std::vector<const Consumer*> found;
+  if (const SessionConsumers* const state = consumers_.find(session.id())) {
+    for (const auto& [number, consumer] : state->by_number) found.push_back(&consumer);
+  }
+  return found;
+}
+
 bool DeliveryPath::has_unsettled(const Session& session) const {
   const GetDeliveries* const gets = gets_.find(session.id());
   if (gets != nullptr && gets->unsettled() > 0) return true;

@@ -99,6 +99,7 @@ class DeliveryPath {
   /// Returns the consumers of `queue`, or of all queues. The pointers are valid until the next
   /// event.
   std::vector<const Consumer*> consumers(std::optional<QueueId> queue) const;
+  std::vector<const Consumer*> consumers(const Session& session) const;
   /// Returns the approximate memory used for the session's consumers and Get deliveries.
   std::uint64_t held_bytes(const Session& session) const;
   /// Returns true if a consumer or a get of the queue has recently waited for this router's memory.

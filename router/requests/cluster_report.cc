@@ -205,12 +205,15 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     const v1::NodeMember* member = catalog_.state().find_member(id);
     description.set_draining(member != nullptr &&
                              member->state() == v1::NodeMember::STATE_DRAINING);
+    description.set_drained_automatically(member != nullptr && member->drained_automatically());
     description.set_zone(node->state.zone());
     // A node whose catalog has diverged closes the link, so report its last state.
     description.set_catalog_diverged(node->state.catalog_diverged());
     *description.mutable_set_aside_shards() = node->state.set_aside_shards();
     if (!node->up) continue;
     description.set_etcd_problem(node->state.etcd_problem());
+    *description.mutable_unhealthy_etcd_members() = node->state.unhealthy_etcd_members();
+    description.set_certificate_issued_ms(node->state.certificate_issued_ms());
     description.set_certificate_expires_ms(node->state.certificate_expires_ms());
     description.set_slow_reason(node->state.slow_reason());
     description.set_resize_ms(node->state.resize_ms());

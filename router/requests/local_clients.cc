@@ -95,6 +95,7 @@ v1::Reply LocalClients::answer(const v1::RouterQuery& query) {
       v1::RouterDescription& router = *reply.mutable_cluster_status_ok()->add_routers();
       report_.add_statistics(router);
       router.set_stalled_consumers(stalled_consumers(query));
+      router.set_movable_sessions(movable_sessions(query));
       break;
     }
     default:
@@ -145,6 +146,7 @@ v1::ListSessionsOk LocalClients::list_sessions(const v1::RouterQuery& query) con
     }
     v1::SessionDescription& description = *page.add_sessions() = describe(*session);
     description.set_mechanism(session->identity().mechanism);
+    description.set_movable(mover_.is_movable(*session));
     description.set_container_id(session->identity().container_id);
     if (!request.mqtt_client().empty()) {
       session->output().describe_mqtt(*description.mutable_mqtt());
@@ -170,12 +172,29 @@ Status LocalClients::close(const v1::RouterQuery& query) {
   if (session->principal().key() != query.principal() && !query.is_administrator())
     return Status(Code::kAccessRefused,
                   "closing another user's connection requires an administrator");
-  session->set_interrupted();
   const std::string comment = printable(request.reason());
+  if (request.reconnect()) {
+    if (!mover_.is_movable(*session)) {
+      return Status(Code::kPreconditionFailed,
+                    fmt::format("connection {} cannot move to another router", request.session()));
+    }
+    mover_.ask_to_move(*session, comment);
+    return {};
+  }
+  session->set_interrupted();
   const Status closed(Code::kConnectionForced, fmt::format("closed by an operator{}{}",
                                                            comment.empty() ? "" : ": ", comment));
   session->close(with_cause(closed, Cause::CLOSED_BY_OPERATOR, {comment}));
   return {};
+}
+
+std::uint32_t LocalClients::movable_sessions(const v1::RouterQuery& query) const {
+  std::uint32_t count = 0;
+  sessions_.for_each([&](const Session& session) {
+    count += session.identity().accepts_reconnect && shows(query, &session) &&
+             mover_.is_movable(session);
+  });
+  return count;
 }
 
 std::uint64_t LocalClients::held_ms(const Consumer& consumer) const {

@@ -7,6 +7,7 @@
 #include "router/memory/memory_governor.h"
 #include "router/publish/publish_stats.h"
 #include "router/requests/cluster_report.h"
+#include "router/requests/session_mover.h"
 #include "router/session/session_table.h"
 
 namespace segue::router {
@@ -19,7 +20,8 @@ class LocalClients {
   /// this object.
   LocalClients(std::uint64_t incarnation, const CatalogView& catalog, SessionTable& sessions,
                const DeliveryPath& delivery, const MemoryGovernor& memory,
-               const PublishStats& publishes, const ClusterReport& report, const LoopTime& time)
+               const PublishStats& publishes, const ClusterReport& report,
+               const SessionMover& mover, const LoopTime& time)
       : consumer_base_(incarnation >> 33 << 32),
         catalog_(catalog),
         sessions_(sessions),
@@ -27,6 +29,7 @@ class LocalClients {
         memory_(memory),
         publishes_(publishes),
         report_(report),
+        mover_(mover),
         time_(time) {}
 
   /// A queue_status request returns the queue's consumer that has held messages longest.
@@ -48,6 +51,7 @@ class LocalClients {
   /// Describes a wait for memory, and the largest holders that the user may see.
   v1::ConsumerDescription describe_memory_wait(const v1::RouterQuery& query) const;
   Status close(const v1::RouterQuery& query);
+  std::uint32_t movable_sessions(const v1::RouterQuery& query) const;
 
   const std::uint64_t consumer_base_;
   const CatalogView& catalog_;
@@ -56,6 +60,7 @@ class LocalClients {
   const MemoryGovernor& memory_;
   const PublishStats& publishes_;
   const ClusterReport& report_;
+  const SessionMover& mover_;
   const LoopTime& time_;
 };
 

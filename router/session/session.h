@@ -43,6 +43,8 @@ class Session {
     bool management = false;
     /// See Hello.accepts_no_catalog.
     bool accepts_no_catalog = false;
+    /// See Hello.accepts_reconnect.
+    bool accepts_reconnect = false;
     Dialect dialect = {};
     /// Limits the serialized header of a published message.
     std::uint64_t max_header_bytes = 64 << 10;
@@ -170,6 +172,9 @@ class Session {
   /// counts neither as a failed delivery nor as a consumer leaving an auto-delete queue.
   void set_interrupted() { interrupted_ = true; }
   bool interrupted() const { return interrupted_; }
+  /// Records that the client was sent Reconnect, and has until `deadline` to leave.
+  void set_leaving(TimePoint deadline) { leaving_until_ = deadline; }
+  bool is_leaving() const { return time_.now < leaving_until_; }
   /// Records that the client has asked for the end of the session, without reporting an error. That
   /// counts as a failed delivery only for each consumer's oldest unsettled message.
   void set_closed_in_order() { closed_in_order_ = true; }
@@ -214,6 +219,7 @@ class Session {
   bool logged_ = false;
   bool ended_ = false;
   bool interrupted_ = false;
+  TimePoint leaving_until_{};
   bool closed_in_order_ = false;
   bool notify_client_ = false;
   Status end_reason_;

@@ -72,6 +72,7 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   json.field("wal_bytes", node.wal_bytes());
   json.field("blocked_reason", node.blocked_reason()).field("quarantined", node.quarantined());
   json.field("etcd_problem", node.etcd_problem());
+  json.array_field("unhealthy_etcd_members", node.unhealthy_etcd_members());
   json.field("certificate_expires_ms", node.certificate_expires_ms());
   json.field("slow_reason", node.slow_reason()).field("clock_skew_ms", node.clock_skew_ms());
   json.field("resize_ms", node.resize_ms()).field("catalog_diverged", node.catalog_diverged());

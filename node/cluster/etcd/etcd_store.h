@@ -1,6 +1,5 @@
 #pragma once
 
-#include <atomic>
 #include <condition_variable>
 #include <functional>
 #include <mutex>
@@ -11,6 +10,7 @@
 #include <vector>
 
 #include "node/cluster/etcd/etcd_client.h"
+#include "node/cluster/etcd/etcd_monitor.h"
 #include "node/cluster/replication/record_store.h"
 
 namespace segue::node {
@@ -26,16 +26,12 @@ class EtcdStore final : public RecordStore {
 
   void exchange(std::vector<RecordSwap> swaps, Duration timeout) override;
   std::optional<Result<StoredRecords>> take_result() override;
-  std::int64_t certificate_expires_ms() const override { return certificate_expires_ms_; }
+  StoreHealth health() const override { return monitor_.health(); }
 
  private:
   void run(const std::stop_token& stop);
-  /// Reads the certificate every few seconds, because it can be renewed without a reload.
-  void check_certificate();
 
-  const std::string certificate_file_;
-  TimePoint next_certificate_check_{};  // the store's thread only
-  std::atomic<std::int64_t> certificate_expires_ms_ = 0;
+  EtcdMonitor monitor_;
   EtcdClient client_;
   const std::function<void()> wakeup_;
   bool exchanging_ = false;  // true until the result is taken; reactor thread only

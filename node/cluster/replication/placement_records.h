@@ -73,10 +73,7 @@ class PlacementRecords {
   std::size_t frozen_shards() const { return frozen_.size(); }
   /// Returns why records cannot be changed, or an empty string.
   std::string problem() const;
-  /// See RecordStore::certificate_expires_ms().
-  std::int64_t certificate_expires_ms() const {
-    return store_ ? store_->certificate_expires_ms() : 0;
-  }
+  StoreHealth store_health() const { return store_ ? store_->health() : StoreHealth(); }
 
  private:
   struct Known {

@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/base/status.h"
+#include "common/certificates/certificate_expiry.h"
 
 namespace segue::node {
 
@@ -26,6 +27,13 @@ struct RecordSwap {
 /// The serialized records of all shards that have one.
 using StoredRecords = std::map<ShardId, std::string>;
 
+/// The problems of a store that do not keep it from working yet.
+struct StoreHealth {
+  Validity certificate;  // this node's
+  /// The URLs of the members that have failed every check for a minute.
+  std::vector<std::string> unhealthy_members;
+};
+
 /// A linearizable store with one opaque record per shard: etcd, or a fake in tests. Reactor thread
 /// only. No call blocks.
 class RecordStore {
@@ -40,8 +48,7 @@ class RecordStore {
   /// when the result is ready. The returned records show which swaps succeeded. After an error, any
   /// of the swaps may still take effect at any later time.
   virtual std::optional<Result<StoredRecords>> take_result() = 0;
-  /// Returns when this node's certificate for the store expires, in Unix milliseconds, or 0.
-  virtual std::int64_t certificate_expires_ms() const { return 0; }
+  virtual StoreHealth health() const { return {}; }
 };
 
 }  // namespace segue::node

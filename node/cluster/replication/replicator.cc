@@ -479,7 +479,11 @@ void Replicator::describe(v1::NodeState& state) const {
   state.set_replicates(was_ready_);
   state.set_known_shards(known_shards_);
   state.set_slow_reason(context_.pace.reason());
-  state.set_certificate_expires_ms(records_.certificate_expires_ms());
+  const StoreHealth etcd = records_.store_health();
+  state.set_certificate_issued_ms(etcd.certificate.issued_ms);
+  state.set_certificate_expires_ms(etcd.certificate.expires_ms);
+  state.mutable_unhealthy_etcd_members()->Assign(etcd.unhealthy_members.begin(),
+                                                 etcd.unhealthy_members.end());
   state.set_etcd_problem(records_.problem());
   if (state.etcd_problem().empty()) state.set_etcd_problem(conversion_problem(context_));
   state.set_catalog_diverged(context_.catalog.has_diverged());

@@ -201,6 +201,7 @@ void ClientServer::on_hello(const WireMessage& message, const v1::LinkHeader& li
       hello.vhost().empty() ? std::string(kDefaultVhost) : std::move(*hello.mutable_vhost());
   identity.producer_id = std::move(*hello.mutable_producer_id());
   identity.accepts_no_catalog = hello.accepts_no_catalog();
+  identity.accepts_reconnect = hello.accepts_reconnect();
   Link session_link(link.epoch(), heartbeat, shared_.time.now);
   session_link.on_frame(link.epoch(), 1, shared_.time.now);
   Session& session = core_.create(std::move(identity), hello.accepts_window(),

@@ -46,6 +46,13 @@ TEST(ClusterHealth, ReportsAResizeOnceItHasBeenBlockedForMinutes) {
   EXPECT_FALSE(degraded(cluster)) << "one tenant's long job must not hold up a rolling restart";
 }
 
+TEST(ClusterHealth, WarnsOnlyAfterAToolWouldHaveRenewedACertificate) {
+  constexpr std::int64_t kDayMs = 86'400'000;
+  EXPECT_EQ(certificate_problem({0, 90 * kDayMs}, 67 * kDayMs), "");
+  EXPECT_NE(certificate_problem({0, 90 * kDayMs}, 68 * kDayMs), "");
+  EXPECT_EQ(certificate_problem({0, 6 * kDayMs}, 4 * kDayMs), "");
+}
+
 TEST(ClusterHealth, WarnsAMonthBeforeACertificateExpires) {
   constexpr std::int64_t kDayMs = 86'400'000;
   auto cluster = text_proto<v1::ClusterStatusOk>(R"(
@@ -53,6 +60,8 @@ TEST(ClusterHealth, WarnsAMonthBeforeACertificateExpires) {
       routers {id: 'r1' listeners {} listeners {} listeners {}})");
   cluster.mutable_nodes(0)->set_certificate_expires_ms(40 * kDayMs);
   cluster.mutable_routers(0)->mutable_listeners(1)->set_certificate_expires_ms(50 * kDayMs);
+  cluster.mutable_nodes(0)->set_certificate_issued_ms(-700 * kDayMs);
+  cluster.mutable_routers(0)->mutable_listeners(1)->set_certificate_issued_ms(-700 * kDayMs);
   cluster.set_wall_ms(8 * kDayMs);
   EXPECT_TRUE(alarms_of(cluster).empty());
   cluster.set_wall_ms(10 * kDayMs);

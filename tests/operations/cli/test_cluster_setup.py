@@ -3,6 +3,7 @@
 tests/deploy/cluster-test.sh runs them on machines with systemd.
 """
 
+import datetime
 import json
 import os
 import re
@@ -14,6 +15,8 @@ from pathlib import Path
 
 import pytest
 import yaml
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
 
 from cluster import BIN, SOURCE, TIMEOUT, SingleProcess, eventually, fetch, make_certificate
 
@@ -100,6 +103,27 @@ def test_repeating_changes_nothing_and_renewing_only_the_certificates(directory)
     directory.init("--renew")
     assert [name for name, content in directory.bundle("mq1")["files"].items() if content != files[name]] == [
         "machine.pem"]
+
+
+def test_both_router_keys_are_listed_during_a_rotation(directory):
+    directory.init(*HOSTS)
+    public, config = directory.path / "router.key.pub", directory.path / "cluster.yaml"
+    old = public.read_text()
+    segue("keygen", directory.path / "router-2.key")
+    new = (directory.path / "router-2.key.pub").read_text().splitlines(keepends=True)[-1]
+    config.write_text(config.read_text().replace("router.key", "router-2.key"))
+    for _ in range(2):
+        assert "also lists the earlier key" in directory.init()
+        assert public.read_text() == directory.bundle("mq1")["files"]["router.key.pub"] == new + old
+    public.write_text(new)
+    assert "earlier key" not in directory.init() and public.read_text() == new
+
+
+def test_the_networks_of_etcd_are_checked_and_kept(directory):
+    assert "10.0.0.0/33" in directory.init(*HOSTS, "--etcd-network", "10.0.0.0/33", status=64)
+    directory.init(*HOSTS, "--etcd-network", "10.0.0.0/24", "--etcd-network", "fd00::/64")
+    directory.init("mq4")
+    assert directory.bundle("mq4")["files"]["etcd-networks"] == "10.0.0.0/24\nfd00::/64\n"
 
 
 def test_adds_and_replaces_machines_without_reusing_ids(directory):
@@ -481,19 +505,30 @@ def test_doctor_reports_a_restart_only_while_one_is_needed(tmp_path, request):
 
 
 def test_status_warns_before_a_certificate_expires(make_cluster, tmp_path):
-    # These certificates are valid for 30 days.
+    def reissue(files, days_used, days_left):
+        key = serialization.load_pem_private_key(Path(files["key_file"]).read_bytes(), None)
+        name = x509.load_pem_x509_certificate(Path(files["certificate_file"]).read_bytes()).subject
+        now = datetime.datetime.now(datetime.timezone.utc)
+        certificate = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())
+        certificate = certificate.not_valid_before(now - datetime.timedelta(days_used))
+        certificate = certificate.not_valid_after(now + datetime.timedelta(days_left)).sign(key, hashes.SHA256())
+        Path(files["certificate_file"]).write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
+
+    console = make_certificate(tmp_path, "console", for_browser=True)
+    reissue(console, days_used=70, days_left=20)
     cluster = make_cluster(start=False, nodes=2, routers=2, router={"https_listen": "127.0.0.1:0"},
-                           settings={"tls": make_certificate(tmp_path, "console")})
+                           settings={"tls": console})
     cluster.configure_replication(2, secure=True)
     cluster.start_all()
+    reissue(cluster.etcd.settings, days_used=700, days_left=30)
 
     def warned():
         status = cluster.segue("status")
         return re.findall(r"Warning for (\w+): its certificate expires on", status) if "\nHealthy" in status else None
 
     eventually(lambda: warned() == ["n1", "n2", "r1", "r2"])
-    # The node notices a renewal without a reload.
-    etcd = cluster.etcd.settings
-    renewed = openssl("req", "-x509", "-key", etcd["key_file"], "-subj", "/O=client", "-days", "32")
-    Path(etcd["certificate_file"]).write_text(renewed)
+    # Nodes and routers notice a renewal without a reload.
+    reissue(cluster.etcd.settings, days_used=700, days_left=32)
     eventually(lambda: warned() == ["r1", "r2"])
+    reissue(console, days_used=60, days_left=30)
+    eventually(lambda: warned() == [])

@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from cluster import BIN, TIMEOUT, eventually
+from cluster import BIN, TIMEOUT, eventually, make_certificate
 from ports import reserve_port
 
 pytestmark = pytest.mark.slow
@@ -203,7 +203,7 @@ def test_cluster_key_rotation_loses_nothing(make_cluster, tmp_path):
 
 
 def test_certificate_and_allowed_hosts(make_cluster, tmp_path):
-    def make_certificate(name):
+    def issue(name):
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj",
                         f"/CN={name}", "-out", f"{name}.crt", "-keyout", f"{name}.key"],
                        cwd=tmp_path, check=True, capture_output=True)
@@ -213,7 +213,7 @@ def test_certificate_and_allowed_hosts(make_cluster, tmp_path):
         host, port = cluster.address(listener="https").split(":")
         return ssl.get_server_certificate((host, int(port)), timeout=TIMEOUT)
 
-    old, new = make_certificate("live"), make_certificate("new")
+    old, new = issue("live"), issue("new")
     files = {"certificate_file": str(tmp_path / "live.crt"), "key_file": str(tmp_path / "live.key")}
     cluster = make_cluster(nodes=1, settings={"tls": files}, router={"https_listen": "127.0.0.1:0"})
     named = {"headers": {"Host": "broker.example"}}
@@ -242,3 +242,21 @@ def test_replication_settings(make_cluster, tmp_path):
     assert "config_reloaded" in reload(cluster, "r1")
     assert "replication cannot be turned off" in reload(cluster, "n1")
     assert "hunter2" not in cluster.log("n1") + cluster.log("r1")
+
+
+def test_a_renewed_certificate_is_served_without_a_signal(make_cluster, tmp_path):
+    def served():
+        host, port = cluster.address(listener="https").rsplit(":", 1)
+        return ssl.get_server_certificate((host, int(port)), timeout=TIMEOUT)
+
+    live, renewed = (make_certificate(tmp_path, name) for name in ("live", "renewed"))
+    cluster = make_cluster(nodes=1, router={"https_listen": "127.0.0.1:0"}, settings={"tls": live})
+    old = served()
+    cluster.config["logging"] = {"level": "error"}
+    cluster.write_config()
+    shutil.copy(renewed["certificate_file"], live["certificate_file"])
+    cluster.wait_for_log("r1", "WARN .*event=certificate_not_loaded .*live.key")
+    assert served() == old
+    shutil.copy(renewed["key_file"], live["key_file"])
+    eventually(lambda: served() == (tmp_path / "renewed.crt").read_text())
+    assert "config_reloaded" not in cluster.log("r1")

@@ -1,0 +1,17 @@
+#pragma once
+
+#include <pthread.h>
+#include <signal.h>
+
+namespace segue::node {
+
+/// Names the calling thread, and leaves all signals to the reactor thread. That also keeps SIGPIPE
+/// from ending the process.
+inline void prepare_etcd_thread() {
+  sigset_t signals;
+  sigfillset(&signals);
+  ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  ::pthread_setname_np(::pthread_self(), "segue-etcd");
+}
+
+}  // namespace segue::node
