@@ -25,7 +25,7 @@ class ChangeCommand : public SessionCommand {
   void declare_move_options(OptionTable& options, std::string cancel_help);
   /// Fills in `change_`, given the current state of the cluster.
   virtual client::Status prepare(const v1::ClusterStatusOk& cluster) = 0;
-  int run_with(Console& console, client::Connection& connection) final;
+  int run_with(Console& console, client::Connection& connection) override;
 
   v1::ClusterChange change_;
   bool plan_ = false;

@@ -12,6 +12,7 @@
 #include <string_view>
 #include <utility>
 
+#include "cli/admin/client_balance.h"
 #include "cli/terminal/table_output.h"
 #include "common/json/objects/cluster_json.h"
 #include "common/json/writer/json_output.h"
@@ -172,6 +173,15 @@ std::string move_summary(const v1::ClusterStatusOk& cluster) {
                      counted(moving.size(), "shard"), ranges(moving), progress_clause(progress));
 }
 
+std::string client_balance_hint(const v1::ClusterStatusOk& cluster) {
+  std::uint64_t surplus = 0;
+  for (const auto& [router, sessions] : surplus_sessions(cluster)) surplus += sessions;
+  if (surplus == 0 || !healthy(cluster)) return {};
+  return fmt::format(
+      "\nThe clients are uneven. Run `segue rebalance --apply` to move {} to other routers.\n",
+      counted(surplus, "native client"));
+}
+
 /// Suggests a rebalance if some node is the home of two shards more than another. Suggests nothing
 /// while shards are moving, or while `segue rebalance` would fail because a node is down.
 std::string rebalance_hint(const v1::ClusterStatusOk& cluster) {
@@ -266,12 +276,13 @@ Table router_table(const v1::ClusterStatusOk& cluster) {
                {"LIMIT", Table::Align::kRight},
                {"UP"}});
   for (const v1::RouterDescription& router : cluster.routers()) {
-    // The figures are known only for the router that answered the query (`self`).
+    // The figures are known only for the routers that have answered the query.
+    const bool is_known = router.self() || router.pid() != 0;
     table.add({router.id(), router_state(router), router.endpoint(),
-               router.self() ? grouped(router.sessions()) : "-",
-               router.self() ? human_bytes(router.memory_bytes()) : "-",
-               router.self() ? human_bytes(router.memory_limit()) : "-",
-               router.self() ? human_duration(router.uptime_ms()) : "-"});
+               is_known ? grouped(router.sessions()) : "-",
+               is_known ? human_bytes(router.memory_bytes()) : "-",
+               is_known ? human_bytes(router.memory_limit()) : "-",
+               is_known ? human_duration(router.uptime_ms()) : "-"});
   }
   return table;
 }
@@ -387,7 +398,8 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
   for (const Alarm& alarm : alarms_of(cluster)) {
     if (alarm.kind == v1::ALARM_CERTIFICATE || alarm.kind == v1::ALARM_KEYS_FULL)
       out += fmt::format("\nWarning for {}: {}", printable(alarm.member), alarm.reason);
-    if (alarm.kind == v1::ALARM_CATALOG_FULL) out += "\nWarning: " + alarm.reason;
+    if (alarm.kind == v1::ALARM_CATALOG_FULL || alarm.kind == v1::ALARM_ETCD_MEMBER)
+      out += "\nWarning: " + alarm.reason;
   }
   out += slow_declares(cluster) + blocked_shards(cluster);
   if (!cluster.catalog_available() && !cluster.shards().empty() && cluster.shards(0).available()) {
@@ -490,7 +502,7 @@ std::string cluster_text(const v1::ClusterStatusOk& cluster, bool shards) {
                      cluster.encrypted_links() ? ", links between members are encrypted" : "");
   out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
                      reasons(cluster));
-  out += move_summary(cluster) + rebalance_hint(cluster);
+  out += move_summary(cluster) + rebalance_hint(cluster) + client_balance_hint(cluster);
   if (shards) out += "\n" + shard_table(cluster, false).text();
   return out;
 }

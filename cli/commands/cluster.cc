@@ -32,6 +32,9 @@ class ClusterApply final : public ChangeCommand {
   void declare_options(OptionTable& options) override {
     options.positional(path_, {"FILE", "the cluster's YAML configuration"});
     options.flag(plan_, {"dry-run", 0, "", "show the difference without changing anything"});
+    options.flag(
+        is_automatic_,
+        {"automatic", 0, "", "for deployment tools: keep the drains that an operator has started"});
     declare_move_options(options, "cancel all moves and drains; added nodes stay");
   }
 
@@ -58,6 +61,7 @@ class ClusterApply final : public ChangeCommand {
   client::Status compare(const v1::ClusterStatusOk& cluster) {
     if (config_.shards > cluster.shard_count()) change_.set_shard_count(config_.shards);
     change_.set_rebalance(true);
+    change_.set_automatic(is_automatic_);
     for (const NodeConfig& wanted : config_.nodes) {
       const v1::NodeDescription* node = find_node(cluster, wanted.id);
       if (node == nullptr) {
@@ -67,7 +71,7 @@ class ClusterApply final : public ChangeCommand {
             fmt::format("node {} at {}, but the router uses {}; to change an endpoint, restart the "
                         "processes with the new file",
                         wanted.id, wanted.endpoint, node->endpoint()));
-      } else if (node->draining()) {
+      } else if (node->draining() && (!is_automatic_ || node->drained_automatically())) {
         change_.add_cancel_drain(wanted.id);
       }
     }
@@ -84,6 +88,7 @@ class ClusterApply final : public ChangeCommand {
   }
 
   std::string path_;
+  bool is_automatic_ = false;
   ClusterConfig config_;
 };
 
@@ -95,7 +100,7 @@ CommandEntry cluster_apply_command() {
           "and shards, drains the nodes that FILE omits, and rebalances, all in one plan. Shards "
           "are never removed. Drained nodes are removed at the end of --wait, or when the command "
           "is repeated. Drains of nodes that "
-          "FILE lists are cancelled.\n\n"
+          "FILE lists are cancelled; with --automatic, only those that this option has started.\n\n"
           "This command starts no processes and changes no other settings. Routers join and leave "
           "simply by starting and stopping.\n\n"
           "Examples:\n"

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "cli/admin/change_command.h"
+#include "cli/admin/client_balance.h"
 #include "cli/admin/cluster_report.h"
 #include "cli/admin/move_progress.h"
 #include "cli/commands/commands.h"
@@ -121,6 +122,14 @@ class Rebalance final : public ChangeCommand {
     return {};
   }
 
+  int run_with(Console& console, client::Connection& connection) override {
+    const int code = ChangeCommand::run_with(console, connection);
+    if (code != kExitOk || cancel_) return code;
+    console.flush();
+    const client::Status balanced = balance_clients(console, connection, plan_);
+    return balanced ? kExitOk : report(console, "spread the clients", balanced.error());
+  }
+
  private:
   bool apply_ = false;
 };
@@ -158,10 +167,13 @@ std::vector<CommandEntry> shard_commands() {
 }
 
 CommandEntry rebalance_command() {
-  return {"rebalance", "spread the shards evenly over the nodes",
+  return {"rebalance", "spread shards over nodes, and clients over routers",
           "Evens out the shard counts by moving the smallest shards. Large shards move only off a "
           "node that stores far more than the average. Nodes without free space are skipped. The "
           "moves continue if this command or any process is restarted.\n\n"
+          "Then asks the surplus native clients of busy routers to finish their jobs and "
+          "reconnect, in up to 8 rounds. Clients with temporary queues, or with exclusive or "
+          "single active consumers, are left alone.\n\n"
           "Examples:\n"
           "  segue rebalance --dry-run\n"
           "  segue rebalance --apply --wait\n",

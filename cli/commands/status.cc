@@ -96,7 +96,7 @@ class StatusCommand final : public DiagnosticCommand {
     if (!all) return;
     for (v1::RouterDescription& router : *cluster.mutable_routers()) {
       for (const v1::RouterDescription& reported : all->cluster_status_ok().routers()) {
-        if (reported.id() == router.id()) *router.mutable_listeners() = reported.listeners();
+        if (reported.id() == router.id()) router = reported;
       }
     }
   }

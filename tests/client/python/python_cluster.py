@@ -4,6 +4,7 @@ import contextlib
 import random
 import select
 import socket
+import socketserver
 import threading
 import time
 
@@ -76,3 +77,26 @@ class Proxy:
                 elif not self.drop_replies:
                     time.sleep(len(data) / self.reply_rate if self.reply_rate else 0)
                     client.sendall(data)
+
+
+class Balancer(socketserver.ThreadingTCPServer):
+    """Forwards each TCP connection to the router whose endpoint `choose` returns."""
+
+    daemon_threads = True
+    request_queue_size = 128
+
+    def __init__(self, choose):
+        super().__init__(("127.0.0.1", 0), None)
+        self._choose = choose
+        self.endpoint = "tcp://%s:%d" % self.server_address
+        threading.Thread(target=self.serve_forever).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+    def finish_request(self, client, _):
+        host, port = self._choose().removeprefix("tcp://").split(":")
+        with contextlib.suppress(OSError), socket.create_connection((host, int(port))) as router:
+            while data := (source := select.select([client, router], [], [])[0][0]).recv(1 << 16):
+                (router if source is client else client).sendall(data)
