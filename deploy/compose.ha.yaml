@@ -40,7 +40,7 @@ x-etcd: &etcd
     interval: 10s
     timeout: 10s
     retries: 3
-    start_period: 10s
+    start_period: 30s
 
 services:
   init:
@@ -52,15 +52,15 @@ services:
     volumes: ["secrets:/etc/segue/secrets", "etcd-secrets:/etc/segue/etcd"]
   e1:
     <<: *etcd
-    command: segue-etcd --name e1 --advertise-client-urls https://e1:2379 --initial-advertise-peer-urls https://e1:2380
+    command: env ETCD_NAME=e1 segue-etcd
     volumes: ["etcd-secrets:/etc/segue/etcd:ro", "e1-data:/var/lib/etcd"]
   e2:
     <<: *etcd
-    command: segue-etcd --name e2 --advertise-client-urls https://e2:2379 --initial-advertise-peer-urls https://e2:2380
+    command: env ETCD_NAME=e2 segue-etcd
     volumes: ["etcd-secrets:/etc/segue/etcd:ro", "e2-data:/var/lib/etcd"]
   e3:
     <<: *etcd
-    command: segue-etcd --name e3 --advertise-client-urls https://e3:2379 --initial-advertise-peer-urls https://e3:2380
+    command: env ETCD_NAME=e3 segue-etcd
     volumes: ["etcd-secrets:/etc/segue/etcd:ro", "e3-data:/var/lib/etcd"]
   r1:
     <<: *process

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Usage: start-etcd.sh [ETCD_OPTION...]
 # Runs an etcd member of compose.ha.yaml or the Helm chart, with the files of `segue keygen --etcd`.
+# Requires ETCD_NAME and ETCD_INITIAL_CLUSTER.
 set -eu
 cd /etc/segue/etcd
 
@@ -17,4 +18,18 @@ export ETCD_PEER_TRUSTED_CA_FILE=ca.crt ETCD_PEER_CERT_FILE=tls.crt ETCD_PEER_KE
 export ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true
 # At the default level, etcd logs a warning about the client's certificate for every request of a node.
 export ETCD_LOGGER=zap ETCD_LOG_LEVEL="${ETCD_LOG_LEVEL:-error}"
+peer_url=$(echo "$ETCD_INITIAL_CLUSTER" | tr , '\n' | sed -n "s/^$ETCD_NAME=//p")
+export ETCD_INITIAL_ADVERTISE_PEER_URLS="$peer_url" ETCD_ADVERTISE_CLIENT_URLS="${peer_url%:*}:2379"
+
+# A member without data is either new, or has lost its volume and must rejoin under a new identity.
+if [ ! -d $ETCD_DATA_DIR/member/wal ]; then
+  rm -rf $ETCD_DATA_DIR
+  # A container's first process gets a signal only if it has a handler, which runs only during `wait`.
+  trap 'exit 1' INT TERM
+  segue cluster join-etcd >/var/lib/etcd/join.env &
+  wait $!
+  set -a
+  # shellcheck source=/dev/null
+  . /var/lib/etcd/join.env
+fi
 exec etcd "$@"

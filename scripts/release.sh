@@ -85,7 +85,7 @@ make_image() {
 }
 
 make_chart() {
-  cp -r deploy/helm/segue "$work/segue"
+  cp -rL deploy/helm/segue "$work/segue"
   sed -i -E "s/^(version|appVersion): .*/\1: $version/" "$work/segue/Chart.yaml"
   archive "segue-$version.tgz" segue
 }

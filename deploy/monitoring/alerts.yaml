@@ -86,6 +86,13 @@ groups:
           summary: "{{ $labels.member }} cannot reach etcd, so failover is not possible."
           runbook_url: docs/how-to/respond-to-alerts.md#segueetcdunreachable
 
+      - alert: SegueEtcdMemberDown
+        expr: max by (job) (segue_router_cluster_alarms{alarm="etcd_member"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: An etcd member has been unreachable for over a minute. Another failure can stop shards.
+          runbook_url: docs/how-to/respond-to-alerts.md#segueetcdmemberdown
+
       - alert: SeguePlacementFrozen
         expr: max by (job) (segue_node_frozen_shards) > 0
         for: 1m
@@ -295,7 +302,7 @@ groups:
         expr: max by (job) (segue_router_cluster_alarms{alarm="certificate"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: A certificate of a router or node expires within a month.
+          summary: A certificate of a router or node expires soon.
           runbook_url: docs/how-to/respond-to-alerts.md#seguecertificateexpires
 
       - alert: SegueSigningKeysFailing

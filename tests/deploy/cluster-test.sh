@@ -36,18 +36,10 @@ cleanup() {
 trap cleanup EXIT
 exec </dev/null
 
-# block PAGE HEADING N: prints the Nth block of shell commands under a heading.
-block() {
-  awk -v heading="$2" -v wanted="$3" '
-    /^#+ / && !inside { here = (substr($0, index($0, " ") + 1) == heading) }
-    /^```/ { inside = !inside; shown = inside && here && $0 == "```sh" && ++count == wanted; next }
-    shown { print; found = 1 }
-    END { exit !found }' "$1" || fail "$1 has no block $3 under \"$2\""
-}
 # follow HEADING N [HOST [PAGE]]: runs that block of the guide on the operator's computer, or on HOST.
 follow() {
   local commands
-  commands=$(block "${4:-$guide}" "$1" "$2")
+  commands=$(block "${4:-$guide}" "$1" "$2" | sed "s|10.0.0.0/24|$subnet.0/24|")
   quietly on "${3:-desk}" "$commands"
 }
 
@@ -143,6 +135,24 @@ part_new() {
   expect_amqp_round_trip podman exec "$network-desk"
   expect_output '<html' on desk 'curl -fsS --cacert segue-cluster/cluster-ca.crt https://mq3:15671/'
   expect_refusal certificate on desk 'curl -fsS -k --tls-max 1.2 https://mq1:7379/version'
+
+  say "restricting the networks that reach etcd"
+  quietly on desk 'cp -r segue-cluster narrow'
+  quietly on desk "segue cluster init --directory narrow --etcd-network $subnet.11 && scp narrow/mq1.bundle mq1:"
+  expect_refusal 'node n2 on mq2 has the address' on mq1 'sudo segue cluster install mq1.bundle'
+  quietly on desk "segue cluster init --directory narrow --etcd-network=$subnet.1{1,2,3}/32 && scp narrow/mq1.bundle mq1:"
+  quietly on mq1 'sudo segue cluster install mq1.bundle'
+  expect_output "^IPAddressAllow=.*$subnet.13/32" on mq1 'systemctl show segue-etcd'
+  # systemd needs cgroup v2 and the right to load BPF programs for its filter, which a container may lack.
+  if on desk 'curl -fsS -k --max-time 5 --tls-max 1.2 https://mq1:7379/version 2>&1 | grep -q certificate'; then
+    echo "the filter is NOT enforced on these machines"
+  else
+    echo "the filter is enforced"
+  fi
+  eventually on mq2 'sudo segue doctor | grep "3 healthy members"'
+  quietly on mq1 'sudo rm /etc/systemd/system/segue-etcd.service.d/networks.conf'
+  if on mq1 'etcd --version | grep -q go1.19'; then expect_output CVE-2024-24783 on mq1 'sudo segue doctor || true'; fi
+  quietly on desk 'scp segue-cluster/mq1.bundle mq1: && ssh mq1 sudo segue cluster install --yes mq1.bundle'
 
   say "failing over"
   follow 'Try a failover' 1

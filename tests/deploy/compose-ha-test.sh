@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Starts deploy/compose.ha.yaml and checks that only the nodes reach etcd. While a client publishes, kills a
-# node, an etcd member and a router, wipes a node and restarts the others. Checks that nothing confirmed
+# node, an etcd member and a router, wipes the first two, and restarts the other nodes. Checks that nothing confirmed
 # was lost. Called by `./dev test compose-ha`.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -65,8 +65,10 @@ quietly podman kill --signal KILL "$(container n1)" "$(container e1)" "$(contain
 eventually in_sync 2
 quietly client segue queue declare after-failover
 
-say "starting them again, n1 with an empty volume"
-quietly podman run --rm --network none -v "${project}_n1-data:/data" "$image" find /data -mindepth 1 -delete
+say "starting them again, n1 and e1 with empty volumes"
+for service in n1 e1; do
+  quietly podman run --rm --network none -v "${project}_$service-data:/data" "$image" find /data -mindepth 1 -delete
+done
 start e1 r1 n1
 eventually in_sync 3
 

@@ -8,8 +8,9 @@ cd "$(dirname "$0")/../.."
 . tests/deploy/test-lib.sh
 
 readonly machine=segue-kubernetes-$$
-readonly chart_source=${SEGUE_TEST_CHART:-$PWD/deploy/helm/segue}
-readonly chart=/charts/${chart_source##*/} # Helm recognizes an archive by its name
+readonly guide=docs/how-to/run-on-kubernetes.md
+readonly login='--user admin --password-file /etc/segue/secrets/admin-password'
+chart=/deploy/helm/segue
 readonly programs=(etcd coredns helm kubectl kubelet kube-{apiserver,controller-manager,scheduler,proxy})
 readonly conda_packages=(etcd coredns kubernetes-{server,client,helm})
 readonly queues=(q{1..8})
@@ -18,8 +19,15 @@ in_machine() { podman exec "$machine" "$@"; }
 kubectl() { in_machine kubectl --namespace messaging "$@"; }
 helm() { in_machine helm --namespace messaging "$@"; }
 upgrade() { quietly helm upgrade segue "$chart" --reuse-values --wait --timeout 10m "$@"; }
-segue_in() { kubectl exec "$1" -- segue --user admin --password-file /etc/segue/secrets/admin-password "${@:2}"; }
-segue() { segue_in segue-node-0 "$@"; }
+# shellcheck disable=SC2086  # several words
+segue() { kubectl exec segue-node-0 -- segue $login "$@"; }
+# follow HEADING N: runs that block of the guide.
+follow() {
+  local commands
+  commands=$(block $guide "$1" "$2")
+  quietly bash -ec "cd $work; machine=$machine chart=$chart login='$login'; $(declare -f in_machine kubectl helm)
+    ${commands//--values /--values /test/}"
+}
 client() { in_machine kubectl exec client -- "$@"; }
 
 cleanup() {
@@ -44,7 +52,11 @@ derive_image localhost/segue-test-kubernetes 'RUN apt-get update && apt-get inst
 
 say "starting Kubernetes"
 mounts=(-v /var/lib/containerd -v /var/lib/kubelet -v /volumes -v "$PWD/deploy:/deploy:ro" -v "$work:/test")
-mounts+=(-v "$PWD/tests/deploy:/tests/deploy:ro" -v "$chart_source:$chart:ro")
+mounts+=(-v "$PWD/tests/deploy:/tests/deploy:ro")
+if [ -n "${SEGUE_TEST_CHART:-}" ]; then
+  chart=/charts/${SEGUE_TEST_CHART##*/} # Helm recognizes an archive by its name
+  mounts+=(-v "$SEGUE_TEST_CHART:$chart:ro")
+fi
 for program in "${programs[@]}"; do mounts+=(-v "$(realpath "$(type -P "$program")"):/usr/local/bin/$program:ro"); done
 quietly podman run --detach --name "$machine" --hostname machine --privileged --cgroupns private --network none \
   --pids-limit -1 --ulimit nofile=20000:20000 --ulimit nproc=4096:4096 --tmpfs /run --shm-size 512m "${mounts[@]}" \
@@ -59,6 +71,15 @@ kubectl version
 quietly kubectl create namespace messaging
 quietly kubectl label namespace messaging pod-security.kubernetes.io/enforce=restricted
 
+quietly kubectl label node machine topology.kubernetes.io/zone=only-zone
+quietly podman exec -i "$machine" kubectl apply -f - <<END
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
+provisioner: kubernetes.io/no-provisioner
+allowVolumeExpansion: true
+END
+
 # add_volume NAME ACCESS_MODE: there is no storage provisioner, so volumes are directories of the machine.
 add_volume() {
   in_machine mkdir "/volumes/$1"
@@ -67,13 +88,14 @@ apiVersion: v1
 kind: PersistentVolume
 metadata: {name: $1}
 spec:
-  capacity: {storage: 20Gi}
+  storageClassName: local
+  capacity: {storage: 40Gi}
   accessModes: [$2]
   local: {path: /volumes/$1}
   nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: Exists}]}]}}
 END
 }
-for number in 0 1 2 3 4; do add_volume "data-$number" ReadWriteOnce; done
+for number in {0..14}; do add_volume "data-$number" ReadWriteOnce; done
 add_volume backup ReadWriteMany
 quietly podman exec -i "$machine" kubectl apply -f - <<END
 apiVersion: v1
@@ -87,7 +109,8 @@ quietly kubectl create secret tls console --cert /test/tls.crt --key /test/tls.k
 
 cat >"$work/values.yaml" <<END
 image: {repository: ${image%:*}, tag: "${image##*:}"}
-nodes: {backupClaim: backup, resources: {limits: {memory: 640Mi}}}
+nodes: {backupClaim: backup, resources: {requests: {cpu: 50m}, limits: {memory: 640Mi}}}
+routers: {resources: {requests: {cpu: 50m}}}
 console: {tlsSecret: console}
 # A busy test machine can take longer than the default to replace a pod.
 config: {timeouts: {shard_unavailable_timeout: 5m}}
@@ -120,19 +143,17 @@ for options in console.tlsSecret=,nodes.backupClaim=,networkPolicy.clients=null,
   'image.pullSecrets={registry},secret.clientKeys=clients.pub,nodes.storage.className=fast,service.type=LoadBalancer' \
   'service.type=NodePort,service.externalTrafficPolicy=Local,service.trustedProxies={10.0.9.0/24}' \
   'nodes.nodeSelector.disk=ssd,routers.tolerations[0].operator=Exists,routers.podAnnotations.team=a' \
+  "image.digest=sha256:$(printf %064d 0),commonLabels.team=a,serviceAccount.annotations.role=a" \
+  'service.type=LoadBalancer,service.loadBalancerSourceRanges={10.0.0.0/8},nodes.updateStrategy.type=OnDelete' \
   'nodes.podLabels.tier=1,routers.priorityClassName=high,setup.podAnnotations.inject=false'; do
   render --set "$options" >"$work/rendered.yaml"
   quietly kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f /test/rendered.yaml
 done
 
-cat >"$work/ha.yaml" <<END
-nodes: {replicas: 3, zones: [a, b, c]}
-routers: {replicas: 2}
-END
-ha=(--values /deploy/helm/segue/values-ha.yaml --values /test/ha.yaml)
+ha=(--values /deploy/helm/segue/values-ha.yaml)
 expect_refusal 'needs etcd' render --set replication.factor=3
 expect_refusal 'exceeds nodes.replicas' render "${ha[@]}" --set nodes.replicas=2
-expect_refusal nodes.zones render "${ha[@]}" --set nodes.replicas=4
+expect_refusal nodes.zoneLabel render "${ha[@]}" --set 'nodes.zones={a,b,c}'
 expect_refusal 'existing etcd' render "${ha[@]}" --set 'etcd.endpoints={https://etcd:2379}'
 for options in etcd.storage.className=fast \
   'etcd.replicas=0,etcd.endpoints={https://etcd:2379},etcd.credentialsSecret=login'; do
@@ -148,6 +169,8 @@ expect_output max_sesions kubectl logs job/segue-setup
 quietly helm uninstall segue
 install_chart --set console.tlsSecret= --set-json 'definitions={"queues": [{"name": "defined"}],
   "users": [{"name": "autoscaler", "password_hash": "", "tags": ["monitoring"]}]}'
+expect_output ^Healthy segue status
+if grep placeholder "$work/quiet.log"; then fail "the status lists a router that does not exist"; fi
 read_secret() { kubectl exec segue-node-0 -- cat "/etc/segue/secrets/$1"; }
 password=$(read_secret admin-password)
 secret_data() { kubectl get secret segue -o 'jsonpath={.data}'; }
@@ -216,6 +239,12 @@ expect_amqp_round_trip in_machine
 amqp=(--url "amqps://admin:$password@segue.messaging:5671" --cacert /test/tls.crt)
 expect_amqp_round_trip in_machine
 
+say "renewing the certificate"
+quietly in_machine openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=segue.messaging -keyout /test/tls.key -out /test/tls.crt
+kubectl create secret tls console --cert /test/tls.crt --key /test/tls.key --dry-run=client -o yaml >"$work/renewed.yaml"
+quietly kubectl replace -f /test/renewed.yaml
+eventually curl --user "admin:$password" "${overview[@]}"
+
 say "starting a client that publishes through the Service"
 for queue in "${queues[@]}"; do
   quietly segue queue declare "$queue"
@@ -233,28 +262,39 @@ start_publisher() {
 }
 start_publisher
 
-say "scaling up to four nodes and three routers"
 pod_ids() { kubectl get pods "$@" -o 'jsonpath={..metadata.uid}'; }
-before=$(pod_ids segue-node-{0,1,2})
-upgrade --set nodes.replicas=4,routers.replicas=3
-quietly segue_in segue-node-3 cluster apply /etc/segue/config/cluster.yaml --wait
-expect_output '"node":"segue-node-3"' segue shard list --json
-[ "$(pod_ids segue-node-{0,1,2})" = "$before" ] || fail "scaling up replaced running nodes"
+# has_nodes COUNT: succeeds if the cluster has that many nodes, each with a pod and with shards.
+has_nodes() {
+  [ "$(pod_ids --selector app.kubernetes.io/component=node | wc -w)" -eq "$1" ] &&
+    [ "$(segue node list | awk '$2 == "active" && $4 > 0 { n++ } END { print n, NR - 1 }')" = "$1 $1" ]
+}
+# Goes from three nodes to five, three and five. The options are for the last step, and must replace every pod.
+scale_up_and_down() {
+  local before
+  before=$(pod_ids segue-node-{0,1,2})
+  upgrade --set nodes.replicas=5
+  has_nodes 5 || fail "the new nodes have no shards"
+  quietly kubectl exec segue-node-4 -- touch /var/lib/segue/segue-node-4/quarantine
+  quietly helm rollback segue --wait --timeout 10m
+  eventually has_nodes 3
+  [ "$(pod_ids segue-node-{0,1,2})" = "$before" ] || fail "scaling replaced running nodes"
+  upgrade --set nodes.replicas=5 "$@"
+  quietly kubectl rollout status statefulset/segue-node deployment/segue-router
+  if pod_ids | grep -F "${before// /$'\n'}"; then fail "a changed setting did not replace the pods"; fi
+  eventually has_nodes 5
+  quietly kubectl exec segue-node-4 -- rm /var/lib/segue/segue-node-4/quarantine
+  eventually segue status
+}
+
+say "scaling to five, three and five nodes, at last with a changed setting"
+scale_up_and_down --set config.limits.max_sessions=5000,routers.replicas=3
+expect_same_secret
 
 say "mistyping a setting, which changes nothing"
 state() { pod_ids --selector 'app.kubernetes.io/component in (node,router)' && kubectl get configmap segue -o yaml; }
 before=$(state)
 expect_refusal max_sesions helm upgrade segue "$chart" --reuse-values --set config.limits.max_sesions=5000
 [ "$(state)" = "$before" ] || fail "an invalid configuration reached the servers"
-
-say "changing a setting, which replaces every pod"
-before=$(pod_ids)
-upgrade --set config.limits.max_sessions=5000
-quietly kubectl rollout status statefulset/segue-node deployment/segue-router
-replaced() { ! pod_ids | grep -F "${before// /$'\n'}"; }
-eventually replaced
-expect_same_secret
-eventually segue status
 
 say "checking that the disruption budget protects a second node"
 evict() { kubectl drain machine --pod-selector "statefulset.kubernetes.io/pod-name=$1" --timeout "$2"; }
@@ -263,11 +303,14 @@ expect_refusal 'disruption budget' evict segue-node-2 10s
 quietly kubectl uncordon machine
 eventually segue status
 
-say "scaling down to two nodes and one router"
-quietly segue node drain segue-node-2 segue-node-3 --wait
-quietly segue node remove segue-node-2 segue-node-3
+say "scaling down while a node is frozen, which fails, and again to two nodes and one router"
+frozen=$(in_machine sh -c 'grep -la -- "--id=segue-node-[4]" /proc/[0-9]*/cmdline | cut -d / -f 3')
+in_machine sh -c "kill -STOP $frozen"
+expect_refusal segue-drain helm upgrade segue "$chart" --reuse-values --set nodes.replicas=2 --timeout 15s
+[ "$(kubectl get statefulset segue-node -o 'jsonpath={.spec.replicas}')" -eq 5 ] || fail "pods were removed"
+in_machine sh -c "kill -CONT $frozen"
 upgrade --set nodes.replicas=2,routers.replicas=1
-quietly kubectl delete pvc data-segue-node-2 data-segue-node-3
+quietly kubectl get pvc data-segue-node-{2,3,4}
 three_pods_left() { [ "$(pod_ids | wc -w)" -eq 3 ]; }
 eventually three_pods_left
 eventually segue status
@@ -303,14 +346,12 @@ quietly kubectl delete pod recovery segue-node-1 --now
 eventually segue status
 
 say "converting to the highly available variant while the client publishes"
-for number in {5..10}; do add_volume "data-$number" ReadWriteOnce; done
 for queue in "${queues[@]}"; do
   quietly segue queue declare "$queue"
   quietly segue binding create amq.fanout "$queue"
 done
 start_publisher
 upgrade --set nodes.replicas=3,routers.replicas=2
-quietly segue_in segue-node-2 cluster apply /etc/segue/config/cluster.yaml --wait
 # The test has only one machine to spread the pods over.
 upgrade "${ha[@]}" --set-json 'topologySpread=[]'
 # in_sync: succeeds if every shard has three in-sync replicas.
@@ -320,18 +361,38 @@ expect_refusal certificate client curl --silent --show-error --insecure --tls-ma
   https://segue-etcd-0.segue-etcd.messaging:2379/version
 expect_refusal 'No such file' kubectl exec deployment/segue-router -- ls /etc/segue/etcd/tls.key
 
-say "restarting the nodes and etcd, and deleting a node's volume"
+expect_output '"zone":"only-zone"' segue node list --json
+for pod in segue-node-0 deployment/segue-router; do
+  eventually kubectl exec $pod -- segue doctor --config /etc/segue/config/cluster.yaml
+done
+
+say "scaling with replicas, at last with a restart of the nodes and etcd"
 certificate() { kubectl get secret segue-etcd -o 'jsonpath={.data}'; }
 before=$(certificate)
-upgrade --set etcd.podLabels.tier=1 --set-json 'definitions={"queues": [{"name": "added"}]}'
+scale_up_and_down --set etcd.podLabels.tier=1 --set-json 'definitions={"queues": [{"name": "added"}]}'
 [ "$(certificate)" = "$before" ] || fail "etcd's certificate changed"
 expect_same_secret
 quietly kubectl rollout status statefulset/segue-node statefulset/segue-etcd --timeout 10m
 eventually in_sync
 eventually segue queue delete added
-quietly kubectl delete pvc/data-segue-node-1 pod/segue-node-1
-eventually kubectl wait --for condition=Ready pod/segue-node-1
+upgrade --set nodes.replicas=3
+
+say "deleting the volumes of a node and of an etcd member"
+quietly kubectl delete pvc/data-segue-{node,etcd}-1 pod/segue-{node,etcd}-1
+eventually kubectl wait --for condition=Ready pod/segue-{node,etcd}-1
 eventually in_sync
+
+say "enlarging the volumes"
+follow 'Enlarge the volumes' 1
+expect_output 40Gi kubectl get statefulset/segue-node -o 'jsonpath={..storage}'
 stop_publisher
+
+say "restoring one queue, and then the whole cluster"
+back_up() { kubectl exec segue-node-0 -- rm -rf /backup/monday && segue backup --online /backup/monday; }
+eventually back_up
+quietly segue queue delete q1
+quietly segue restore /backup/monday --queue q1
+consume_everything
+follow 'Restore a backup' 1
 consume_everything
 say "kubernetes: all checks passed"

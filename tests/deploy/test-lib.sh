@@ -34,6 +34,15 @@ expect_refusal() {
   fi
 }
 
+# block PAGE HEADING N: prints the Nth block of shell commands under a heading.
+block() {
+  awk -v heading="$2" -v wanted="$3" '
+    /^#+ / && !inside { here = (substr($0, index($0, " ") + 1) == heading) }
+    /^```/ { inside = !inside; shown = inside && here && $0 == "```sh" && ++count == wanted; next }
+    shown { print; found = 1 }
+    END { exit !found }' "$1" || fail "$1 has no block $3 under \"$2\""
+}
+
 # expect_amqp_round_trip PREFIX...: sends a message through a new queue with the programs of amqp-tools.
 # They are run with the command PREFIX, and get the options in the array `amqp`.
 expect_amqp_round_trip() {

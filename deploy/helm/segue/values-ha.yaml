@@ -7,6 +7,10 @@ replication:
 etcd:
   replicas: 3
 
+nodes:
+  # Set this to "" if you may not create ClusterRoles.
+  zoneLabel: topology.kubernetes.io/zone
+
 topologySpread:
   # The first three nodes never share a machine, and neither do the etcd members or the routers.
   - topologyKey: kubernetes.io/hostname

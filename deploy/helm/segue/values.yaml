@@ -5,9 +5,20 @@ image:
   repository: ""
   # Defaults to the chart's appVersion, which is "latest" in a checkout.
   tag: ""
+  # Optional digest, such as sha256:..., which takes precedence over the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   # Names of Secrets with registry credentials.
   pullSecrets: []
+
+# Labels for every object and pod.
+commonLabels: {}
+
+# The service account of nodes, routers and etcd members. Their containers get no token.
+serviceAccount:
+  # An existing account. If empty, the chart creates one that is named after the release.
+  name: ""
+  annotations: {}
 
 # Number of shards, which is also the maximum number of nodes. `segue cluster apply` can raise it.
 shards: 32
@@ -24,7 +35,7 @@ secret:
   clientKeys: ""
 
 nodes:
-  # Drain nodes before you lower this number.
+  # Jobs drain the nodes that leave before a release, and give new nodes their shards after it.
   replicas: 3
   # A process uses 80 % of limits.memory as its memory_limit. The memory request defaults to the limit.
   resources:
@@ -37,10 +48,12 @@ nodes:
     className: ""
   # Optional ReadWriteMany PersistentVolumeClaim, mounted at /backup for `segue backup --online`.
   backupClaim: ""
-  # The zone of each node, in the order of the pods' numbers. Replicas are placed in different zones.
-  # This only matters with more nodes than replication.factor.
-  zones: []
+  # A label of the machines, such as topology.kubernetes.io/zone. Each node reads it when it starts, which needs a
+  # ClusterRole. Replicas are placed in different zones. This only matters with more nodes than replication.factor.
+  zoneLabel: ""
   # The remaining values customize the pods. `routers` and `etcd` accept them too.
+  # The StatefulSet's updateStrategy, or for routers the Deployment's strategy.
+  updateStrategy: {}
   podLabels: {}
   podAnnotations: {}
   priorityClassName: ""
@@ -54,6 +67,9 @@ nodes:
   extraEnv: []
   extraVolumeMounts: []
   extraVolumes: []
+  # Entries for the pod's `containers` and `initContainers`.
+  extraContainers: []
+  extraInitContainers: []
 
 routers:
   replicas: 2
@@ -61,8 +77,8 @@ routers:
     requests: {cpu: 250m}
     limits: {memory: 1Gi}
 
-# The Job that checks the configuration and generates the Secrets before each installation and upgrade. It has the
-# routers' nodeSelector, tolerations and priorityClassName.
+# The Jobs that check the configuration, generate the Secrets, and drain or add nodes. They have the routers'
+# nodeSelector, tolerations and priorityClassName.
 setup:
   podLabels: {}
   podAnnotations: {}
@@ -99,6 +115,8 @@ service:
   annotations: {}
   # With the type NodePort or LoadBalancer, Local preserves the addresses of external clients.
   externalTrafficPolicy: Cluster
+  # With the type LoadBalancer, the only CIDR ranges that may connect.
+  loadBalancerSourceRanges: []
   # Addresses and CIDR ranges of load balancers that send the PROXY protocol or X-Forwarded-For.
   # See docs/how-to/use-a-load-balancer.md.
   trustedProxies: []
@@ -149,6 +167,12 @@ ingress:
 serviceMonitor:
   enabled: false
   # The labels by which your Prometheus selects ServiceMonitors.
+  labels: {}
+
+# Segue's alert rules for the Prometheus Operator. They apply to all of its clusters, so enable them in one release.
+prometheusRule:
+  enabled: false
+  # The labels by which your Prometheus selects rules.
   labels: {}
 
 networkPolicy:

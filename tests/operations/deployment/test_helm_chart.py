@@ -140,6 +140,48 @@ def test_every_pod_runs_the_one_image(render, options, values, tag):
     assert {container(objects, name)["image"] for name in [*WORKLOADS.values(), "Job/segue-setup"]} == {f"image:{tag}"}
 
 
+@pytest.mark.parametrize("role", WORKLOADS)
+def test_each_role_takes_further_containers_and_an_update_strategy(render, role):
+    extra, strategy = {"name": "extra", "image": "other"}, {"type": "Recreate" if role == "routers" else "OnDelete"}
+    values = {"extraContainers": [extra], "extraInitContainers": [extra], "updateStrategy": strategy}
+    spec = render(*HA, **{role: values})[WORKLOADS[role]]["spec"]
+    assert spec["strategy" if role == "routers" else "updateStrategy"] == strategy
+    assert spec["template"]["spec"]["containers"][1:] == spec["template"]["spec"]["initContainers"][-1:] == [extra]
+
+
+def test_a_digest_and_common_labels_reach_everything(render):
+    digest = "sha256:" + "a" * 64
+    objects = render(*HA, image={"digest": digest}, commonLabels={"team": 7}, prometheusRule={"enabled": True},
+                     service={"type": "LoadBalancer", "loadBalancerSourceRanges": ["10.0.0.0/8"]})
+    for name, item in objects.items():
+        assert item["metadata"]["labels"]["team"] == "7", name
+        if "template" in item.get("spec", {}):
+            assert pod(objects, name)["metadata"]["labels"]["team"] == "7"
+            assert container(objects, name)["image"] == f"image:latest@{digest}"
+            assert "team" not in item["spec"].get("selector", {}).get("matchLabels", {})
+    assert objects["Service/segue"]["spec"]["loadBalancerSourceRanges"] == ["10.0.0.0/8"]
+    assert objects["PrometheusRule/segue"]["spec"] == yaml.safe_load((SOURCE / "deploy/monitoring/alerts.yaml").read_text())
+
+
+def test_the_network_policies_admit_the_calls_of_etcd_members_and_of_the_scaling_jobs(render):
+    objects = render(*HA, networkPolicy={"clients": [], "management": [], "monitoring": []})
+
+    def ports(target, source):
+        labels = pod(objects, source)["metadata"]["labels"].items()
+        return {port["port"] for rule in objects[f"NetworkPolicy/{target}"]["spec"]["ingress"] for port in rule["ports"]
+                if rule["from"][0]["podSelector"]["matchLabels"].items() <= labels}
+
+    assert ports("segue-etcd", WORKLOADS["etcd"]) == {2379, 2380}
+    assert ports("segue-etcd", WORKLOADS["nodes"]) == {2379}
+    assert ports("segue-etcd", WORKLOADS["routers"]) == set()
+    assert ports("segue-router", "Job/segue-drain") == ports("segue-router", "Job/segue-grow") == {5680, 15692}
+
+
+def test_zones_come_only_from_the_machines(render):
+    with pytest.raises(ValueError, match="nodes.zoneLabel"):
+        render(nodes={"zones": ["a", "b", "c"]})
+
+
 def test_the_values_of_a_release_with_two_images_are_accepted(render):
     objects = render(*HA, etcd={"image": {"repository": "old", "tag": "1"}, "tlsSecret": "mine"})
     for name in ("StatefulSet/segue-node", "StatefulSet/segue-etcd"):
@@ -154,7 +196,7 @@ def test_pods_of_other_namespaces_reach_the_management_api_by_default(render):
     assert config["security"]["require_login"]
     for host in ("segue-console.messaging", "segue-console.messaging.svc.cluster.local"):
         assert host in config["http"]["allowed_hosts"]
-    assert [port["port"] for port in objects["Service/segue-console"]["spec"]["ports"]] == [15672]
+    assert [port["port"] for port in objects["Service/segue-console"]["spec"]["ports"]] == [15672, 15692]
     assert "type" not in objects["Service/segue-console"]["spec"]
     assert 15672 not in [port["port"] for port in objects["Service/segue"]["spec"]["ports"]]
 
@@ -168,7 +210,7 @@ def test_pods_of_other_namespaces_reach_the_management_api_by_default(render):
 def test_a_certificate_closes_the_plain_port_of_the_management_api(render):
     objects = render(console={"tlsSecret": "console"})
     assert configuration(objects)["routers"][0]["http_listen"] == "127.0.0.1:15672"
-    assert [port["port"] for port in objects["Service/segue-console"]["spec"]["ports"]] == [15671]
+    assert [port["port"] for port in objects["Service/segue-console"]["spec"]["ports"]] == [15671, 15692]
 
 
 @pytest.mark.parametrize("values, secret, expected", [
@@ -245,8 +287,10 @@ def test_turning_on_replication_adds_a_certificate_and_keeps_the_keys(render, jo
 
 
 def test_the_setup_job_needs_no_role_if_the_secrets_exist(render, job):
-    objects = render(*HA, secret={"name": "mine"}, etcd={"tlsSecret": "mine-too"})
-    assert not [name for name in objects if name.startswith(("Role", "ServiceAccount"))]
+    objects = render(*HA, "--set", "nodes.zoneLabel=", secret={"name": "mine"}, etcd={"tlsSecret": "mine-too"},
+                     serviceAccount={"name": "mine"})
+    assert not [name for name in objects if "Role" in name or "ServiceAccount" in name]
+    assert {pod(objects, name)["spec"]["serviceAccountName"] for name in WORKLOADS.values()} == {"mine"}
     assert job.run(objects).returncode == 0
     assert job.secrets() == {}
 

@@ -543,6 +543,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_router_cluster_alarms{member="r1", alarm="etcd_member"}', values: 0 0 1x3}
+    alert_rule_test:
+      - {alertname: SegueEtcdMemberDown, eval_time: 1m}
+      - alertname: SegueEtcdMemberDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: An etcd member has been unreachable for over a minute. Another failure can stop shards.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueetcdmemberdown
+
+  - interval: 1m
+    input_series:
       - {series: 'segue_router_cluster_alarms{member="r1", alarm="keys_full"}', values: 0 1x5}
     alert_rule_test:
       - {alertname: SegueKeysFull, eval_time: 3m}
@@ -593,5 +606,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: A certificate of a router or node expires within a month.
+              summary: A certificate of a router or node expires soon.
               runbook_url: docs/how-to/respond-to-alerts.md#seguecertificateexpires

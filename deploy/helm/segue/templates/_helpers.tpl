@@ -1,5 +1,5 @@
-{{/* Templates that describe a pod take a dict of "root" (the chart's context), "role" (node, router, etcd or
-setup) and "values" (the role's section of the values). */}}
+{{/* Templates that describe a pod take a dict of "root" (the chart's context), "role" (node, router, etcd,
+setup or scale) and "values" (the role's section of the values). */}}
 
 {{- define "segue.selector" -}}
 app.kubernetes.io/name: segue
@@ -14,9 +14,11 @@ app.kubernetes.io/component: {{ . }}
 name: {{ list .root.Release.Name .role | compact | join "-" | quote }}
 namespace: {{ .root.Release.Namespace | quote }}
 labels:
-  {{- include "segue.selector" . | nindent 2 }}
-  app.kubernetes.io/managed-by: {{ .root.Release.Service }}
-  app.kubernetes.io/version: {{ .root.Chart.AppVersion | quote }}
+  {{- $own := dict "app.kubernetes.io/managed-by" .root.Release.Service }}
+  {{- $_ := set $own "app.kubernetes.io/version" .root.Chart.AppVersion }}
+  {{- range $key, $value := merge (include "segue.selector" . | fromYaml) $own (.root.Values.commonLabels | default dict) }}
+  {{ quote $key }}: {{ quote $value }}
+  {{- end }}
 {{- end }}
 
 {{/* These two return "true" if the routers serve the protocol without TLS, and otherwise nothing. */}}
@@ -67,6 +69,10 @@ refuse a member with another certificate. */}}
 
 {{- define "segue.clusterFile" -}}
 {{ include "segue.settings" . }}
+{{ include "segue.nodes" . }}
+{{- end }}
+
+{{- define "segue.nodes" -}}
 nodes:
 {{- $service := print .Release.Name "-node" }}
 {{- range $number := until (int .Values.nodes.replicas) }}
@@ -74,9 +80,9 @@ nodes:
   endpoint: tcp://{{ $service }}-{{ . }}.{{ $service }}:7411
   listen: "tcp://[::]:7411"
   metrics_listen: "[::]:15692"
-  {{- with $.Values.nodes.zones }}
-  {{- if ge $number (len .) }}{{ fail "nodes.zones must name a zone for every node" }}{{ end }}
-  zone: {{ index . $number | quote }}
+  {{- if $.Values.nodes.zoneLabel }}
+  # Only this node has the variable. The others learn its zone from it.
+  zone: ${SEGUE_ZONE_{{ . }}:-}
   {{- end }}
 {{- end }}
 {{- end }}
@@ -163,6 +169,7 @@ replication:
 
 {{/* The chart's labels take precedence over podLabels, because they select the pods. */}}
 {{- define "segue.podMetadata" -}}
+{{- $labels := merge (dict) (.values.podLabels | default dict) (.root.Values.commonLabels | default dict) }}
 {{- $annotations := dict }}
 {{- if has .role (list "node" "router") }}
 {{- $annotations = dict "prometheus.io/scrape" "true" "prometheus.io/port" "15692" }}
@@ -171,7 +178,7 @@ replication:
 {{- $_ := set $annotations "checksum/settings" (print (include "segue.settings" .root) $definitions | sha256sum) }}
 {{- end -}}
 labels:
-  {{- range $key, $value := merge (include "segue.selector" . | fromYaml) (.values.podLabels | default dict) }}
+  {{- range $key, $value := merge (include "segue.selector" . | fromYaml) $labels }}
   {{ quote $key }}: {{ quote $value }}
   {{- end }}
 annotations:
@@ -185,8 +192,20 @@ annotations:
 {{- with . }}{{ toYaml . }}{{ end }}
 {{- end }}
 
+{{- define "segue.serviceAccount" -}}
+{{ dig "serviceAccount" "name" "" .Values.AsMap | default .Release.Name | quote }}
+{{- end }}
+
+{{/* The pod of a hook, which may run before the release's service account exists. */}}
+{{- define "segue.hookPodSpec" -}}
+{{- $pod := include "segue.podSpec" . | fromYaml }}
+{{- omit $pod "serviceAccountName" "automountServiceAccountToken" "topologySpreadConstraints" | toYaml }}
+restartPolicy: Never
+{{- end }}
+
 {{/* The fields that all pods share. */}}
 {{- define "segue.podSpec" -}}
+serviceAccountName: {{ include "segue.serviceAccount" .root }}
 automountServiceAccountToken: false
 # Service links would define variables that start with SEGUE_.
 enableServiceLinks: false
@@ -234,7 +253,8 @@ volumeClaimTemplates:
 {{- $image := .Values.image -}}
 {{- $repository := required "set image.repository to an image built from deploy/Dockerfile" $image.repository -}}
 {{- /* toJson prints a large number without an exponent. */ -}}
-image: "{{ $repository }}:{{ dig "tag" "" $image | toJson | trimAll "\"" | default .Chart.AppVersion }}"
+image: "{{ $repository }}:{{ dig "tag" "" $image | toJson | trimAll "\"" | default .Chart.AppVersion }}
+  {{- with $image.digest }}@{{ . }}{{ end }}"
 imagePullPolicy: {{ $image.pullPolicy }}
 {{- end }}
 

@@ -10,6 +10,9 @@
 {{- if and (gt (int .Values.replication.factor) 1) (not (or .Values.etcd.replicas .Values.etcd.endpoints)) }}
 {{- fail "replication needs etcd; set etcd.replicas or etcd.endpoints" }}
 {{- end }}
+{{- if .Values.nodes.zones }}
+{{- fail "nodes.zones can differ from the machines' zones; set it to null, and set nodes.zoneLabel instead" }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -11,6 +11,8 @@ spec:
   ports:
     {{- $port := ternary "https" "http" (empty (include "segue.plainHttp" .)) }}
     - {name: {{ $port }}, appProtocol: {{ $port }}, port: {{ ternary 15671 15672 (eq $port "https") }}}
+    # For the Jobs that drain and add nodes.
+    - {name: metrics, port: 15692}
 {{- if $values.enabled }}
 {{- $host := required "set ingress.host to the console's host name" $values.host }}
 ---

@@ -32,6 +32,9 @@ spec:
   replicas: {{ $values.replicas }}
   podManagementPolicy: Parallel
   minReadySeconds: 10
+  {{- with $values.updateStrategy }}
+  updateStrategy: {{ toJson . }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "segue.selector" $etcd | nindent 6 }}
@@ -40,6 +43,9 @@ spec:
       {{- include "segue.podMetadata" $etcd | nindent 6 }}
     spec:
       {{- include "segue.podSpec" $etcd | nindent 6 }}
+      {{- with $values.extraInitContainers }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
         - name: etcd
           {{- include "segue.image" . | nindent 10 }}
@@ -50,8 +56,6 @@ spec:
           env:
             - name: ETCD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - {name: ETCD_ADVERTISE_CLIENT_URLS, value: "https://$(ETCD_NAME).{{ $service }}:2379"}
-            - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://$(ETCD_NAME).{{ $service }}:2380"}
             - {name: ETCD_INITIAL_CLUSTER, value: {{ join "," $members | quote }}}
             {{- include "segue.entries" $values.extraEnv | nindent 12 }}
           ports:
@@ -67,6 +71,7 @@ spec:
             - {name: tls, mountPath: /etc/segue/etcd, readOnly: true}
             - {name: data, mountPath: /var/lib/etcd}
             {{- include "segue.entries" $values.extraVolumeMounts | nindent 12 }}
+        {{- include "segue.entries" $values.extraContainers | nindent 8 }}
       volumes:
         # segue.etcdSecret expects this volume first.
         - name: tls

@@ -27,6 +27,13 @@ spec:
     - ports: [{port: 15671}, {port: 15672}]
       from: {{ toJson $.Values.networkPolicy.management }}
     {{- end }}
+    {{- if eq $role "router" }}
+    - ports: [{port: 15692}]
+      from:
+        - podSelector:
+            matchLabels:
+              {{- include "segue.selector" (dict "root" $ "role" "scale") | nindent 14 }}
+    {{- end }}
     {{- with $.Values.networkPolicy.monitoring }}
     - ports: [{port: 15692}]
       from: {{ toJson . }}
@@ -45,8 +52,9 @@ spec:
       {{- include "segue.selector" $etcd | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    {{- range $role, $port := dict "node" 2379 "etcd" 2380 }}
-    - ports: [{port: {{ $port }}}]
+    {{- /* A member that has lost its volume rejoins through the client port of the others. */}}
+    {{- range $role, $ports := dict "node" "{port: 2379}" "etcd" "{port: 2379}, {port: 2380}" }}
+    - ports: [{{ $ports }}]
       from:
         - podSelector:
             matchLabels:

@@ -1,4 +1,5 @@
 {{- $node := dict "root" . "role" "node" "values" .Values.nodes }}
+{{- $zoneLabel := .Values.nodes.zoneLabel }}
 {{- $etcdSecret := include "segue.etcdSecret" . }}
 {{- $publicKey := print .Values.secret.routerKey ".pub" -}}
 apiVersion: v1
@@ -26,6 +27,9 @@ spec:
   podManagementPolicy: Parallel
   # Gives routers time to find a replaced node's new address before the next node stops.
   minReadySeconds: 10
+  {{- with .Values.nodes.updateStrategy }}
+  updateStrategy: {{ toJson . }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "segue.selector" $node | nindent 6 }}
@@ -34,9 +38,44 @@ spec:
       {{- include "segue.podMetadata" $node | nindent 6 }}
     spec:
       {{- include "segue.podSpec" $node | nindent 6 }}
+      {{- if or $zoneLabel .Values.nodes.extraInitContainers }}
+      initContainers:
+        {{- if $zoneLabel }}
+        - name: zone
+          {{- include "segue.image" . | nindent 10 }}
+          {{- include "segue.containerSecurity" . | nindent 10 }}
+          resources:
+            requests: {cpu: 10m}
+            limits: {cpu: 250m, memory: 64Mi}
+          command:
+            - sh
+            - -euc
+            - |
+              machine=$(curl --silent --show-error --fail --max-time 60 --noproxy '*' \
+                --cacert /account/ca.crt --oauth2-bearer "$(cat /account/token)" \
+                --header 'Accept: application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1' \
+                "https://kubernetes.default.svc/api/v1/nodes/$MACHINE?pretty=true")
+              printf '%s\n' "$machine" | sed -n 's|^ *"{{ $zoneLabel }}": "\([^"]*\)".*|\1|p' | head -n 1 >/zone/name
+          env:
+            - name: MACHINE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+          volumeMounts:
+            - {name: account, mountPath: /account, readOnly: true}
+            - {name: zone, mountPath: /zone}
+        {{- end }}
+        {{- include "segue.entries" .Values.nodes.extraInitContainers | nindent 8 }}
+      {{- end }}
       containers:
         - {{- include "segue.container" $node | nindent 10 }}
-          command: [segue-node, --config, /etc/segue/config/cluster.yaml, --id, $(SEGUE_NODE_ID)]
+          command:
+            {{- if $zoneLabel }}
+            - sh
+            - -c
+            - exec env "SEGUE_ZONE_${SEGUE_NODE_ID##*-}=$(cat /etc/segue/zone/name)" "$0" "$@"
+            {{- end }}
+            - segue-node
+            - --config=/etc/segue/config/cluster.yaml
+            - --id=$(SEGUE_NODE_ID)
           {{- if .Values.definitions }}
           args: [--definitions, /etc/segue/definitions/definitions]
           {{- end }}
@@ -51,6 +90,7 @@ spec:
               valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}
             {{- end }}
             # For the `segue` command in this pod.
+            - {name: TMPDIR, value: /var/lib/segue}
             - {name: SEGUE_ROUTER, value: "tcp://{{ .Release.Name }}:5680"}
             - {name: SEGUE_ROUTER_KEY_FILE, value: /etc/segue/secrets/{{ $publicKey }}}
             {{- include "segue.entries" .Values.nodes.extraEnv | nindent 12 }}
@@ -70,7 +110,11 @@ spec:
             {{- if .Values.definitions }}
             - {name: definitions, mountPath: /etc/segue/definitions, readOnly: true}
             {{- end }}
+            {{- if $zoneLabel }}
+            - {name: zone, mountPath: /etc/segue/zone, readOnly: true}
+            {{- end }}
             {{- include "segue.entries" .Values.nodes.extraVolumeMounts | nindent 12 }}
+        {{- include "segue.entries" .Values.nodes.extraContainers | nindent 8 }}
       volumes:
         {{- include "segue.volumes" (dict "root" . "files" (list "admin-password" $publicKey)) | nindent 8 }}
         {{- with .Values.nodes.backupClaim }}
@@ -84,6 +128,14 @@ spec:
         {{- if .Values.definitions }}
         - name: definitions
           secret: {secretName: {{ .Release.Name }}-definitions, defaultMode: 0440}
+        {{- end }}
+        {{- if $zoneLabel }}
+        - {name: zone, emptyDir: {medium: Memory}}
+        - name: account
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
         {{- end }}
         {{- include "segue.entries" .Values.nodes.extraVolumes | nindent 8 }}
   {{- include "segue.dataClaim" .Values.nodes.storage | nindent 2 }}

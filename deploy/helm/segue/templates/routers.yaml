@@ -10,6 +10,9 @@ spec:
   {{- if ne .Values.service.type "ClusterIP" }}
   externalTrafficPolicy: {{ .Values.service.externalTrafficPolicy | default "Cluster" }}
   {{- end }}
+  {{- with .Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   selector:
     {{- include "segue.selector" $router | nindent 4 }}
   ports:
@@ -31,8 +34,8 @@ metadata:
   {{- include "segue.metadata" $router | nindent 2 }}
 spec:
   replicas: {{ .Values.routers.replicas }}
-  strategy:
-    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  {{- $strategy := dict "rollingUpdate" (dict "maxSurge" 1 "maxUnavailable" 0) }}
+  strategy: {{ .Values.routers.updateStrategy | default $strategy | toJson }}
   selector:
     matchLabels:
       {{- include "segue.selector" $router | nindent 6 }}
@@ -41,6 +44,9 @@ spec:
       {{- include "segue.podMetadata" $router | nindent 6 }}
     spec:
       {{- include "segue.podSpec" $router | nindent 6 }}
+      {{- with .Values.routers.extraInitContainers }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
         - {{- include "segue.container" $router | nindent 10 }}
           command:
@@ -81,6 +87,7 @@ spec:
             - {name: tls, mountPath: /etc/segue/tls, readOnly: true}
             {{- end }}
             {{- include "segue.entries" .Values.routers.extraVolumeMounts | nindent 12 }}
+        {{- include "segue.entries" .Values.routers.extraContainers | nindent 8 }}
       volumes:
         {{- $files := list .Values.secret.routerKey .Values.secret.clientKeys }}
         {{- include "segue.volumes" (dict "root" . "files" $files) | nindent 8 }}

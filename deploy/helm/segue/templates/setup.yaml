@@ -54,17 +54,16 @@ spec:
     metadata:
       {{- include "segue.podMetadata" $setup | nindent 6 }}
     spec:
-      {{- $pod := include "segue.podSpec" $setup | fromYaml }}
-      {{- omit $pod "automountServiceAccountToken" "topologySpreadConstraints" | toYaml | nindent 6 }}
+      {{- include "segue.hookPodSpec" $setup | nindent 6 }}
       {{- if or $createsKeys $createsCertificate }}
       serviceAccountName: {{ $name }}
       {{- end }}
-      restartPolicy: Never
       containers:
         - name: setup
           {{- include "segue.image" . | nindent 10 }}
           {{- include "segue.containerSecurity" . | nindent 10 }}
           resources:
+            requests: {cpu: 10m}
             limits: {cpu: 250m, memory: 256Mi}
           command:
             - sh

@@ -1,0 +1,118 @@
+"""An etcd of three members, which run the container image's script with loopback addresses and free ports."""
+
+import json
+import os
+import random
+import shutil
+import signal
+import subprocess
+
+import pytest
+
+from cluster import BIN, SOURCE, TIMEOUT, eventually
+from monitoring import Scrape
+from ports import reserve_port
+
+pytestmark = pytest.mark.slow
+
+NAMES = ("e1", "e2", "e3")
+
+
+class Members:
+    def __init__(self, directory):
+        self.directory, self.processes = directory, {}
+        network = "127." + ".".join(str(random.SystemRandom().randint(1, 254)) for _ in range(2))
+        self.hosts = {name: f"{network}.{name[1]}" for name in NAMES}
+        self.ports = {default: reserve_port(f"{network}.1") for default in (2379, 2380, 2381)}
+        names = [f"--etcd={host}" for host in self.hosts.values()]
+        subprocess.run([BIN / "segue", "keygen", directory / "tls", *names], check=True, capture_output=True)
+        self.files = {key: str(directory / "tls" / name) for key, name in
+                      {"ca_file": "ca.crt", "certificate_file": "tls.crt", "key_file": "tls.key"}.items()}
+
+    def url(self, name, port=2379):
+        return f"https://{self.hosts[name]}:{self.ports[port]}"
+
+    def start(self, *names):
+        for name in names:
+            (self.directory / name).mkdir(exist_ok=True)
+            script = (SOURCE / "deploy/start-etcd.sh").read_text()
+            for default, port in self.ports.items():
+                script = script.replace(f":{default}", f":{port}")
+            for old, new in {"0.0.0.0": self.hosts[name], "/etc/segue/etcd": self.directory / "tls",
+                             "/var/lib/etcd": self.directory / name}.items():
+                script = script.replace(old, str(new))
+            variables = {"ETCD_NAME": name, "PATH": f"{BIN}:{os.environ['PATH']}",
+                         "ETCD_INITIAL_CLUSTER": ",".join(f"{one}={self.url(one, 2380)}" for one in NAMES)}
+            with open(self.directory / f"{name}.log", "w") as log:
+                self.processes[name] = subprocess.Popen(["sh", "-c", script], env=variables, stderr=log,
+                                                        start_new_session=True)
+
+    def kill(self, *names):
+        for name in names:
+            process = self.processes.pop(name)
+            os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+
+    def wipe(self, *names):
+        self.kill(*names)
+        for name in names:
+            shutil.rmtree(self.directory / name)
+
+    def etcdctl(self, name, *arguments):
+        """Returns the output, or None after a failure."""
+        tls = [f"--{option}={path}" for option, path in zip(("cacert", "cert", "key"), self.files.values())]
+        result = subprocess.run(["etcdctl", f"--endpoints={self.url(name)}", *tls, "--command-timeout=1s", *arguments],
+                                capture_output=True, text=True, timeout=TIMEOUT, env={"PATH": os.environ["PATH"]})
+        return result.stdout if result.returncode == 0 else None
+
+    def wait_for_value(self, value):
+        for name in NAMES:
+            eventually(lambda: self.etcdctl(name, "get", "--print-value-only", "key") == value)
+
+
+@pytest.fixture
+def members(tmp_path):
+    started = Members(tmp_path)
+    started.start(*NAMES)
+    try:
+        started.wait_for_value("")
+        assert started.etcdctl("e1", "put", "key", "kept")
+        yield started
+    finally:
+        started.kill(*list(started.processes))
+
+
+def test_a_member_without_data_rejoins_and_never_founds_a_second_etcd(members):
+    members.wipe("e2")
+    members.start("e2")
+    members.wait_for_value("kept\n")
+
+    # The only member that answers has just started, and has no quorum.
+    members.kill("e1", "e2")
+    members.wipe("e3")
+    members.start("e1", "e3")
+    eventually(lambda: "waits for a quorum" in (members.directory / "e3.log").read_text())
+    assert not (members.directory / "e3/data").exists()
+    members.start("e2")
+    members.wait_for_value("kept\n")
+
+    members.wipe(*NAMES)
+    members.start(*NAMES)
+    members.wait_for_value("")
+
+
+def test_a_member_that_is_down_for_a_minute_is_reported(members, make_cluster):
+    etcd = {"endpoints": [members.url(name) for name in NAMES], **members.files}
+    cluster = make_cluster(nodes=2, settings={"replication": {"factor": 2, "etcd": etcd}})
+    cluster.wait_until_in_sync()
+
+    def alarms():
+        return Scrape(cluster, "r1")("segue_router_cluster_alarms", alarm="etcd_member")
+
+    members.kill("e3")
+    assert "Healthy" in cluster.segue("status")
+    eventually(lambda: alarms() == 1, timeout=60 + TIMEOUT)
+    assert f"the etcd member at {members.url('e3')} has been unreachable" in cluster.segue("status", code=1)
+    assert not json.loads(cluster.segue("status", "--json", code=1))["healthy"]
+    members.start("e3")
+    eventually(lambda: alarms() == 0)
