@@ -4,6 +4,12 @@
 
 namespace segue::client {
 
+namespace {
+
+constexpr Duration kMaxDeferral = std::chrono::seconds(1);
+
+}  // namespace
+
 void Departure::begin(const v1::Reconnect& request, TimePoint now) {
   deadline_ = now + std::chrono::milliseconds(request.timeout_ms());
   reason_ = request.reason();
@@ -12,9 +18,12 @@ void Departure::begin(const v1::Reconnect& request, TimePoint now) {
 
 void Departure::poll(TimePoint now) {
   if (!deadline_) return;
-  if (now < *deadline_) return defer_work(!parts_.consumers.has_jobs());
-  parts_.consumers.resume();
-  reset();
+  if (now >= *deadline_) {
+    parts_.consumers.resume();
+    return reset();
+  }
+  if (!defers_work_) defers_until_ = now + kMaxDeferral;
+  defer_work(!parts_.consumers.has_jobs() && now < defers_until_);
 }
 
 bool Departure::is_complete() const {
@@ -29,8 +38,9 @@ void Departure::reset() {
 }
 
 void Departure::defer_work(bool defers) {
+  using enum RequestTable::Deferral;
+  parts_.requests.defer(defers ? kAll : deadline_ ? kGets : kNone);
   if (std::exchange(defers_work_, defers) == defers) return;
-  parts_.requests.defer(defers);
   parts_.publishes.stop_at(defers ? parts_.window.next_seq() : UINT64_MAX);
 }
 

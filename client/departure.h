@@ -12,9 +12,10 @@ namespace segue::client {
 
 /// Winds down the work of a session whose router has sent v1::Reconnect.
 ///
-/// The consumers pause at once. While the application still holds deliveries, its jobs can use the
-/// connection as usual. After that, new calls, requests and publishes wait for the next session,
-/// and the earlier ones get their answers. Used only on the I/O thread.
+/// Consumers and gets pause at once. While the application still holds deliveries, its jobs can use
+/// the connection as usual. After that, new calls, requests and publishes wait for the next
+/// session, and the earlier ones get their answers. New work waits for at most a second, because an
+/// answer may never come. Used only on the I/O thread.
 class Departure {
  public:
   struct Parts {
@@ -47,6 +48,7 @@ class Departure {
   std::optional<TimePoint> deadline_;
   std::string reason_;
   bool defers_work_ = false;
+  TimePoint defers_until_{};
 };
 
 }  // namespace segue::client

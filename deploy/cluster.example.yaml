@@ -309,7 +309,8 @@ timeouts:
   # Timeout for requests such as declare, bind and get.
   # Unit: duration. From 100ms to 1h. Default: 10s.
   request: 10s
-  # Time allowed for draining during a graceful shutdown.
+  # Time allowed for draining during a graceful shutdown, and for a native client to finish its jobs
+  # before it moves to another router.
   # Unit: duration. From 0 to 1h. Default: 10s.
   shutdown: 10s
   # How long nodes remember an idle producer. A message resent later may be stored twice.

@@ -21,15 +21,22 @@ export ETCD_LOGGER=zap ETCD_LOG_LEVEL="${ETCD_LOG_LEVEL:-error}"
 peer_url=$(echo "$ETCD_INITIAL_CLUSTER" | tr , '\n' | sed -n "s/^$ETCD_NAME=//p")
 export ETCD_INITIAL_ADVERTISE_PEER_URLS="$peer_url" ETCD_ADVERTISE_CLIENT_URLS="${peer_url%:*}:2379"
 
-# A member without data is either new, or has lost its volume and must rejoin under a new identity.
-if [ ! -d $ETCD_DATA_DIR/member/wal ]; then
-  rm -rf $ETCD_DATA_DIR
+# A member without data is either new, or has lost its volume and must rejoin under a new identity. If it has not reached
+# the others to find out, the file `unconfirmed` makes the next start ask them again.
+unconfirmed=/var/lib/etcd/unconfirmed settings=/var/lib/etcd/join.env
+[ -d $ETCD_DATA_DIR/member/wal ] || { rm -rf $ETCD_DATA_DIR; touch $unconfirmed; }
+if [ -e $unconfirmed ]; then
   # A container's first process gets a signal only if it has a handler, which runs only during `wait`.
   trap 'exit 1' INT TERM
-  segue cluster join-etcd >/var/lib/etcd/join.env &
+  segue cluster join-etcd >$settings &
   wait $!
+  [ ! -s $settings ] || rm -rf $ETCD_DATA_DIR
   set -a
   # shellcheck source=/dev/null
-  . /var/lib/etcd/join.env
+  . $settings
+  {
+    until curl --silent --fail --output /dev/null --max-time 5 $ETCD_LISTEN_METRICS_URLS/health; do sleep 1; done
+    rm $unconfirmed
+  } &
 fi
 exec etcd "$@"

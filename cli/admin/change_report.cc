@@ -51,7 +51,8 @@ std::string change_text(const v1::ClusterChange& change,
   for (const std::uint32_t shard : change.cancel_move())
     out += fmt::format("cancel the move of shard {}\n", shard);
   if (!moves.empty()) out += moves_text(moves);
-  return out.empty() ? "Nothing to do.\n" : out;
+  if (!out.empty()) return out;
+  return change.rebalance() ? "Nothing to do for the nodes and shards.\n" : "Nothing to do.\n";
 }
 
 std::vector<std::string> underfilled_nodes(const v1::ClusterStatusOk& cluster,

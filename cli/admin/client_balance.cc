@@ -4,11 +4,13 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <random>
 #include <set>
 #include <vector>
 
 #include "cli/connection/listings.h"
 #include "common/base/clock.h"
+#include "common/base/random.h"
 #include "common/base/utf8.h"
 #include "common/text/number_format.h"
 
@@ -34,12 +36,12 @@ client::Result<v1::ClusterStatusOk> status_of_all_routers(client::Admin& admin) 
   return reply->cluster_status_ok();
 }
 
-/// Chooses the sessions that make up `surplus`, except those in `excluded`. Prefers the oldest,
-/// because a new one may be that of a client that knows only this router, and has just returned.
+/// Chooses the sessions that make up `surplus`, except those in `excluded`. Chooses at random,
+/// because clients with the same history tend to have the same next router.
 std::vector<std::uint64_t> choose_sessions(Sessions sessions,
                                            std::map<std::string, std::uint32_t> surplus,
                                            const std::set<std::uint64_t>& excluded) {
-  std::ranges::sort(sessions, {}, &v1::SessionDescription::opened_ms);
+  std::ranges::shuffle(sessions, std::mt19937_64(SystemRandom().next_u64()));
   std::vector<std::uint64_t> chosen;
   for (const v1::SessionDescription& session : sessions) {
     if (!session.movable() || excluded.contains(session.id()) || surplus[session.router()] == 0)
@@ -51,9 +53,9 @@ std::vector<std::uint64_t> choose_sessions(Sessions sessions,
   return chosen;
 }
 
-/// Asks the sessions to reconnect. Returns the number that have left within the timeout.
-client::Result<std::size_t> move_sessions(Console& console, client::Connection& connection,
-                                          const std::vector<std::uint64_t>& ids) {
+/// Asks the sessions to reconnect. Waits until they have left, or until the timeout.
+client::Status move_sessions(Console& console, client::Connection& connection,
+                             const std::vector<std::uint64_t>& ids) {
   v1::ListSessions asked;
   for (const std::uint64_t id : ids) {
     v1::Request request;
@@ -67,8 +69,7 @@ client::Result<std::size_t> move_sessions(Console& console, client::Connection& 
         reply.error().code != client::ErrorCode::kPreconditionFailed)
       return reply.error();
   }
-  const auto count = static_cast<std::size_t>(asked.ids_size());
-  std::size_t remaining = count;
+  auto remaining = static_cast<std::size_t>(asked.ids_size());
   const TimePoint deadline = SystemClock().now() + kMaxDepartureTime;
   while (remaining > 0 && SystemClock().now() < deadline && !console.stop_requested()) {
     console.wait_readable(-1, kDeparturePollMs);
@@ -77,7 +78,7 @@ client::Result<std::size_t> move_sessions(Console& console, client::Connection& 
     remaining = open->size();
   }
   console.wait_readable(-1, kArrivalMs);
-  return count - remaining;
+  return {};
 }
 
 std::string session_counts(const v1::ClusterStatusOk& cluster) {
@@ -118,7 +119,6 @@ client::Status balance_clients(Console& console, client::Connection& connection,
   // Also has the sessions that were asked and have stayed, because they are busy.
   std::set<std::uint64_t> excluded = {
       connection.server().value_or(client::ServerInfo()).session_id};
-  std::size_t moved = 0;
   for (int round = 0;; ++round) {
     const auto cluster = status_of_all_routers(connection.admin());
     if (!cluster) return cluster.error();
@@ -132,17 +132,19 @@ client::Status balance_clients(Console& console, client::Connection& connection,
     }
     if (chosen.empty() && round == 0) return {};
     if (chosen.empty()) {
-      console.note(fmt::format("{} followed the request to reconnect; {}",
-                               counted(moved, "native client"), session_counts(*cluster)));
+      console.note(fmt::format("Clients: {}.{}", session_counts(*cluster),
+                               surplus.empty()
+                                   ? ""
+                                   : " The surplus clients are busy, or do not know the "
+                                     "addresses of the other routers."));
       return {};
     }
-    console.note(fmt::format("{} {} to reconnect; {}", dry_run ? "Would ask" : "Asking",
-                             counted(chosen.size(), "native client"), session_counts(*cluster)));
+    console.note(fmt::format("Clients: {}. {} {} to reconnect.", session_counts(*cluster),
+                             dry_run ? "Would ask" : "Asking",
+                             counted(chosen.size(), "native client")));
     if (dry_run) return {};
     excluded.insert(chosen.begin(), chosen.end());
-    const auto left = move_sessions(console, connection, chosen);
-    if (!left) return left.error();
-    moved += *left;
+    if (client::Status asked = move_sessions(console, connection, chosen); !asked) return asked;
   }
 }
 

@@ -354,7 +354,7 @@ class RestoreCommand final : public SessionCommand {
     options.positional(directory_, {"DATA_DIR", "the data directory to create", false});
     options.text(queue_,
                  {"queue", 'q', "NAME", "restore only this queue, into the running cluster"});
-    declare_json(options);
+    declare_json(options, "print JSON; not with --queue");
     options.exclusive("queue", "json");
   }
   std::string queue() const override { return queue_; }

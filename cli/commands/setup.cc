@@ -117,7 +117,8 @@ class ClusterJoinEtcd final : public Command {
     if (!members.contains(name))
       return fail(console, "ETCD_INITIAL_CLUSTER does not list the member in ETCD_NAME",
                   kExitUsage);
-    const Result<std::string> settings = join_etcd(console, name, members, others);
+    const Result<std::string> settings = join_etcd(
+        console, name, members, others, may_exist(variable("ETCD_DATA_DIR") + "/member/wal"));
     if (!settings) return kExitInterrupted;
     return console.write(*settings) ? kExitOk : output_failed(console);
   }
@@ -158,7 +159,8 @@ std::vector<CommandEntry> setup_commands() {
        "install the bundles that have changed. See docs/how-to/set-up-a-cluster.md.\n\n"
        "Examples:\n"
        "  segue cluster init mq1 mq2 mq3 --memory 8GiB --etcd-network 10.0.0.0/24\n"
-       "  sudo segue cluster init mq1 mq2 mq3 --from /etc/segue/cluster.yaml\n"
+       "  sudo segue cluster init mq1 mq2 mq3 --from /etc/segue/cluster.yaml --etcd-network "
+       "10.0.0.0/24\n"
        "  segue cluster init mq4 --remove mq3\n"
        "  segue cluster init --renew\n",
        make_command<ClusterInit>},

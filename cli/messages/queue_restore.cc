@@ -6,27 +6,76 @@
 #include <google/protobuf/wrappers.pb.h>
 
 #include <fstream>
+#include <map>
 
+#include "cli/connection/listings.h"
 #include "cli/connection/session.h"
 #include "cli/messages/publish_feed.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
+#include "common/messages/message_ids.h"
+#include "common/rules/queue_arguments.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue::cli {
 
 namespace {
 
+/// Reads the messages that node/tools/backup_queue.h describes, in order.
+class ExtractedFile {
+ public:
+  explicit ExtractedFile(const std::string& path) : file_(path, std::ios::binary) {}
+
+  /// Returns false at the end of the file, or after an error.
+  bool read(google::protobuf::MessageLite& message) {
+    message.Clear();
+    return google::protobuf::util::ParseDelimitedFromZeroCopyStream(&message, &input_, &has_ended_);
+  }
+  bool has_ended() const { return has_ended_; }
+
+ private:
+  std::ifstream file_;
+  google::protobuf::io::IstreamInputStream input_{&file_};
+  bool has_ended_ = false;
+};
+
+/// Returns why the messages in the file would displace some that `queue` has, or an empty string.
+std::string displacement(const v1::QueueDescription& queue, const std::string& path) {
+  if (queue.ready() + queue.unacked() == 0) return {};
+  std::map<std::string_view, v1::FieldValue> settings;
+  for (const v1::EffectiveSetting& one : queue.effective()) settings[one.name()] = one.value();
+  if (settings[kLastValue.name].bool_value())
+    return "it is a last-value queue, whose current values the old ones would replace";
+  if (settings[kOverflow.name].string_value().starts_with("reject-publish")) return {};
+  std::uint64_t messages = queue.ready();
+  std::uint64_t bytes = queue.bytes();
+  const auto exceeds = [&](const QueueArgument& limit, std::uint64_t amount) {
+    const v1::FieldValue& value = settings[limit.name];
+    return value.has_int_value() && amount > static_cast<std::uint64_t>(value.int_value());
+  };
+  if (!exceeds(kMaxLength, UINT64_MAX) && !exceeds(kMaxLengthBytes, UINT64_MAX)) return {};
+  ExtractedFile file(path);
+  v1::CatalogEntry objects;
+  v1::BrowseOk page;
+  google::protobuf::BytesValue bodies;
+  for (file.read(objects); file.read(page) && file.read(bodies);) {
+    messages += static_cast<std::uint64_t>(page.batch().sizes_size());
+    bytes += bodies.value().size();
+  }
+  if (!exceeds(kMaxLength, messages) && !exceeds(kMaxLengthBytes, bytes)) return {};
+  return "its length limit would drop its current messages";
+}
+
 class QueueRestore {
  public:
   QueueRestore(Console& console, client::Connection& connection, const std::string& path)
-      : console_(console), connection_(connection), file_(path, std::ios::binary) {}
+      : console_(console), connection_(connection), path_(path), file_(path) {}
 
   int run() {
-    if (!read(objects_) || objects_.changes().empty()) return unreadable();
-    if (const client::Status declared = declare_queue(); !declared)
-      return report(console_, "declare queue " + in_quotes(name()), declared.error());
+    if (!file_.read(objects_) || objects_.changes().empty()) return unreadable();
+    if (const client::Status declared = prepare_queue(); !declared)
+      return report(console_, "restore queue " + in_quotes(name()), declared.error());
     // The messages come before the bindings, so that they precede those that the bindings route.
     if (const int code = publish_messages(); code != kExitOk) return code;
     const int code = add_bindings();
@@ -44,17 +93,18 @@ class QueueRestore {
   const v1::QueueDefinition& queue() const { return objects_.changes(0).queue_created(); }
   const std::string& name() const { return queue().name(); }
 
-  bool read(google::protobuf::MessageLite& message) {
-    message.Clear();
-    return google::protobuf::util::ParseDelimitedFromZeroCopyStream(&message, &input_, &has_ended_);
-  }
   int unreadable() { return fail(console_, "cannot read the extracted queue", kExitInputOutput); }
 
   /// Leaves an existing queue as it is, even if its arguments differ from those in the backup.
-  client::Status declare_queue() {
-    const auto found = connection_.admin().find_queue(name());
+  client::Status prepare_queue() {
+    const auto found = describe_queue(connection_, name());
     existed_ = found.is_ok();
-    if (existed_) return {};
+    if (existed_) {
+      const std::string problem = displacement(*found, path_);
+      if (problem.empty()) return {};
+      return client::Error{client::ErrorCode::kPreconditionFailed, name(),
+                           problem + "; first move them to another queue with `segue move`"};
+    }
     if (found.error().code != client::ErrorCode::kNotFound) return found.error();
     v1::Request request;
     v1::QueueDeclare& declare = *request.mutable_queue_declare();
@@ -71,8 +121,8 @@ class QueueRestore {
     int code = kExitOk;
     v1::BrowseOk page;
     google::protobuf::BytesValue bodies;
-    while (code == kExitOk && feed_.counts().rejected == 0 && read(page)) {
-      code = read(bodies) ? publish_page(page, bodies.value()) : unreadable();
+    while (code == kExitOk && feed_.counts().rejected == 0 && file_.read(page)) {
+      code = file_.read(bodies) ? publish_page(page, bodies.value()) : unreadable();
       feed_.show_progress(-1);
     }
     const bool is_settled = feed_.wait_for_confirms();
@@ -84,7 +134,7 @@ class QueueRestore {
                       (counts.rejected > 0 ? printable(counts.reason) : "it was deleted"),
                   kExitRefused);
     }
-    if (code == kExitOk && !has_ended_) code = unreadable();
+    if (code == kExitOk && !file_.has_ended()) code = unreadable();
     if (code == kExitOk && !is_settled)
       code = console_.stop_requested() ? kExitInterrupted : kExitTimeout;
     if (code == kExitOk) return code;
@@ -104,6 +154,8 @@ class QueueRestore {
       v1::MessageHeader header = batch.headers(static_cast<int>(number));
       header.set_direct_queue(name());
       header.set_mandatory(false);
+      // The queue may still remember the id, and would confirm the message without storing it.
+      header.mutable_properties()->mutable_headers()->erase(std::string(kDeduplicationHeader));
       // A delay counts from the message's first arrival.
       header.mutable_properties()->set_delay_ms(0);
       header.mutable_properties()->set_deliver_at_ms(page.due_ms().empty() ? 0 : page.due_ms(i));
@@ -133,22 +185,19 @@ class QueueRestore {
         ++bindings_;
         continue;
       }
-      code =
-          fail(console_,
-               fmt::format("cannot restore the binding from exchange {} with the key {}: {}; add "
-                           "it with `segue binding create`",
-                           in_quotes(binding.exchange()), in_quotes(binding.routing_key()),
-                           printable(bound.error().text)),
-               kExitRefused);
+      code = fail(console_,
+                  fmt::format("cannot restore the binding from exchange {} with the key {}: {}",
+                              in_quotes(binding.exchange()), in_quotes(binding.routing_key()),
+                              printable(bound.error().text)),
+                  kExitRefused);
     }
     return code;
   }
 
   Console& console_;
   client::Connection& connection_;
-  std::ifstream file_;
-  google::protobuf::io::IstreamInputStream input_{&file_};
-  bool has_ended_ = false;
+  const std::string path_;
+  ExtractedFile file_;
   PublishFeed feed_{console_, connection_};
   v1::CatalogEntry objects_;  // the queue, and then its bindings
   bool existed_ = false;

@@ -218,8 +218,14 @@ class ClusterDirectory {
       SEGUE_ASSIGN_OR_RETURN(earlier, read_setup_file(path(kEtcdNetworksFile)));
       etcd_networks_ = earlier;
     }
-    const Status valid = parse_networks(etcd_networks_).status();
-    return valid ? valid : init_error("the networks of etcd: " + valid.message());
+    const Result<std::vector<IpNetwork>> networks = parse_networks(etcd_networks_);
+    if (!networks) return init_error("the networks of etcd: " + networks.status().message());
+    if (networks->size() < options_.etcd_networks.size())
+      return init_error("--etcd-network is empty; specify a network such as 10.0.0.0/24");
+    // Names may resolve differently on the machines, so only `segue cluster install` refuses.
+    if (const Status covered = check_etcd_networks(config_, etcd_networks_); !covered)
+      console_.note("segue: warning: " + covered.message());
+    return {};
   }
 
   Status enable_protocol(std::string_view protocol) {

@@ -184,7 +184,8 @@ class Doctor {
     for (const NodeConfig& node : config_.nodes) {
       if (is_on_this_machine(node.endpoint)) own.push_back(node.id);
     }
-    if (!own.empty()) forget_other_roles(/*has_node=*/config_.find_node(own.back()) != nullptr);
+    has_only_routers_ = !own.empty() && config_.find_node(own.back()) == nullptr;
+    if (!own.empty()) forget_other_roles();
     if (own.empty()) {
       problem("configuration", "no router or node has an address of this machine",
               "check the endpoints in " + path_ + ", and that their host names resolve");
@@ -196,13 +197,13 @@ class Doctor {
   }
 
   /// Drops the settings that only a missing role uses. A container does not get their files.
-  void forget_other_roles(bool has_node) {
+  void forget_other_roles() {
     if (!has_router_) {
       config_.security.router_key_file = config_.security.client_keys_file = "";
       config_.tls = {};
       config_.oauth = {};
     }
-    if (has_node) return;
+    if (!has_only_routers_) return;
     config_.replication.etcd = {};
     config_.definitions.clear();
   }
@@ -267,7 +268,7 @@ class Doctor {
     }
     // The servers' own check also covers the files' content. It finds the key that peers need.
     for (const ServerRole role : {ServerRole::kNode, ServerRole::kRouter}) {
-      if (role == ServerRole::kRouter && !has_router_) continue;
+      if (role == ServerRole::kRouter ? !has_router_ : has_only_routers_) continue;
       ServerArguments arguments;
       arguments.config = path_;
       const Result<ClusterConfig> loaded = load_server_config(role, arguments);
@@ -586,6 +587,7 @@ class Doctor {
   std::map<std::string, HttpResponse> etcd_health_;  // by URL
   std::set<std::string> dead_hosts_;
   bool has_router_ = false;
+  bool has_only_routers_ = false;
   std::optional<CurveKeys> cluster_keys_;             // unset if the configuration cannot be used
   std::map<std::string_view, std::size_t> problems_;  // of each check that has not finished
   std::size_t total_ = 0;

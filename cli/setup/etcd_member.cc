@@ -319,19 +319,21 @@ Status start_etcd_member(Console& console, const ClusterConfig& config, const Bu
 
 Result<std::string> join_etcd(Console& console, const std::string& name,
                               const std::map<std::string, std::string>& members,
-                              const EtcdConfig& others) {
+                              const EtcdConfig& others, bool has_data) {
   const EtcdMembership::Options options{others, name, members};
   EtcdMembership membership(console, options);
   bool has_run = false;
   const TimePoint founding_time = SystemClock().now() + kEtcdFoundingDelay;
   for (; !console.stop_requested(); console.wait_readable(-1, kEtcdRetryMs)) {
     const Listing listing = find_listing(options);
-    if (listing == Listing::kAsFounder) return std::string();
+    if (listing == Listing::kAsFounder || (has_data && listing == Listing::kNoAnswer))
+      return std::string();
     has_run |= listing == Listing::kAsLost;
     if (!has_run && SystemClock().now() >= founding_time) return std::string();
     if (listing == Listing::kNoAnswer) continue;
     const Result<std::vector<EtcdMember>> joined = membership.make_place(/*is_used=*/false);
     if (joined) return join_settings(membership.initial_cluster(*joined));
+    if (has_data) return std::string();  // the quorum may need this member
     console.note(fmt::format(
         "segue: this etcd member has lost its data, and waits for a quorum to rejoin: {}. If most "
         "members have lost theirs, see docs/how-to/respond-to-failures.md#etcd-is-down",

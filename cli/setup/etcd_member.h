@@ -34,14 +34,15 @@ HttpOptions etcd_request(const EtcdConfig& etcd);
 Status start_etcd_member(Console& console, const ClusterConfig& config, const Bundle& bundle,
                          const ServiceUser& user, bool may_found);
 
-/// Prepares the start of the member `name`, which has no data. `members` has the peer URL of each,
-/// and `others` the client URLs of the rest. If the member has run before, waits for their quorum,
-/// and has them accept it under a new identity.
+/// Prepares the start of the member `name`, which has never been healthy. `members` has the peer
+/// URL of each, and `others` the client URLs of the rest. If the member has run before, waits for
+/// their quorum, and has them accept it under a new identity. If it `has_data` from an earlier
+/// attempt, it does not wait for long.
 ///
 /// Returns the environment variables for joining them as shell assignments, or an empty string if
 /// the member must help to form a new etcd. Fails only if it is interrupted.
 Result<std::string> join_etcd(Console& console, const std::string& name,
                               const std::map<std::string, std::string>& members,
-                              const EtcdConfig& others);
+                              const EtcdConfig& others, bool has_data);
 
 }  // namespace segue::cli

@@ -69,6 +69,11 @@ class Installer {
     takes_over_ = !last || last->node != bundle_.node ||
                   last->file(kAuthorityFile) != bundle_.file(kAuthorityFile);
     if (takes_over_) SEGUE_RETURN_IF_ERROR(plan_takeover(last.is_ok()));
+    if (has_etcd() && has_etcd_filter() && !bundle_.files.contains(kEtcdNetworksFile)) {
+      warnings_.emplace_back(
+          "this bundle lets every network reach etcd again. To keep the restriction, run `segue "
+          "cluster init` with --etcd-network.");
+    }
     if (last && last->changed_ms > bundle_.changed_ms)
       warnings_.emplace_back(
           "this bundle is older than the installed one, and will undo its changes.");

@@ -35,7 +35,10 @@ void RequestTable::send_waiting(LinkWriter& writer) {
   for (auto next = waiting_.begin(); next != waiting_.end() && writer.ok() &&
                                      requests_.size() - waiting_.size() < kMaxRequestsInFlight;) {
     const auto at = requests_.find(*next++);
-    if (defers_ && !at->second.submission.this_session_only) continue;
+    if (const Submission& waiting = at->second.submission;
+        deferral_ == Deferral::kAll ? !waiting.this_session_only
+                                    : deferral_ == Deferral::kGets && waiting.request.has_get())
+      continue;
     waiting_.erase(at->first);
     v1::ClientFrame frame;
     *frame.mutable_request() = at->second.submission.request;

@@ -47,8 +47,9 @@ class RequestTable {
   bool has_waiting() const { return !waiting_.empty(); }
   /// Returns true if a request that was sent has no reply yet.
   bool awaits_reply() const { return requests_.size() > waiting_.size(); }
-  /// Makes send_waiting() keep the requests that can wait for the next session.
-  void defer(bool defers) { defers_ = defers; }
+  /// The requests that send_waiting() keeps, apart from those for this session only.
+  enum class Deferral { kNone, kGets, kAll };
+  void defer(Deferral deferral) { deferral_ = deferral; }
   std::optional<TimePoint> deadline() const;
   /// Sets the last connection error, which is appended to TIMEOUT messages.
   void set_connection_error(std::string text) { connection_error_ = std::move(text); }
@@ -71,7 +72,7 @@ class RequestTable {
   std::uint64_t catalog_index_ = 0;
   std::uint64_t max_frame_bytes_ = 0;  // the router's frame size limit, or 0 if unknown
   std::string connection_error_;
-  bool defers_ = false;
+  Deferral deferral_ = Deferral::kNone;
 };
 
 }  // namespace segue::client

@@ -263,7 +263,9 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"timeouts.request", kDuration, false, "10s", 100, kHour, "",
      "Timeout for requests such as declare, bind and get.", SEGUE_FIELD(timeouts.request)},
     {"timeouts.shutdown", kDuration, false, "10s", 0, kHour, "",
-     "Time allowed for draining during a graceful shutdown.", SEGUE_FIELD(timeouts.shutdown)},
+     "Time allowed for draining during a graceful shutdown, and for a native client to finish its "
+     "jobs before it moves to another router.",
+     SEGUE_FIELD(timeouts.shutdown)},
     {"timeouts.producer_deduplication", kDuration, false, "1h", kSecond, 30 * kDay, "",
      "How long nodes remember an idle producer. A message resent later may be stored twice.",
      SEGUE_FIELD(timeouts.producer_deduplication)},

@@ -226,8 +226,8 @@ Result<const CopiedNode*> find_holder(const std::string& owner, const v1::ShardP
   }
   if (holder != nullptr) return holder;
   return Status(Code::kNotFound,
-                fmt::format("node {} has messages of the queue, so specify its backup, or the "
-                            "directory that has those of all nodes",
+                fmt::format("node {} has messages of the queue; collect the backups of all nodes "
+                            "in one directory, and specify that",
                             owner));
 }
 
@@ -244,6 +244,7 @@ v1::CatalogEntry describe_queue(const CatalogState& catalog, const v1::QueueDefi
 Status extract_queue(storage::FileSystem& files, const std::string& backup,
                      const std::string& vhost, const std::string& name, const std::string& scratch,
                      const storage::BackupProgress& progress) {
+  SEGUE_RETURN_IF_ERROR(check_cluster_backup(files, backup));
   const std::vector<CopiedNode> backups = find_backups(files, backup);
   if (backups.empty()) return storage::read_backup_manifest(files, backup).status();
   SEGUE_ASSIGN_OR_RETURN(catalog, newest_catalog(files, backups));

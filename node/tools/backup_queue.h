@@ -16,7 +16,7 @@ namespace segue::node {
 /// a BytesValue with its bodies. It is not a stable format.
 ///
 /// Returns NOT_FOUND if the backup lacks the queue, or the node that has its messages. Also returns
-/// the errors of storage::restore().
+/// the errors of check_cluster_backup() and storage::restore().
 Status extract_queue(storage::FileSystem& files, const std::string& backup,
                      const std::string& vhost, const std::string& name, const std::string& scratch,
                      const storage::BackupProgress& progress);

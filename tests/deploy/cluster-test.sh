@@ -282,7 +282,7 @@ part_convert() {
   # Without --from, the broker's data would be left out.
   quietly on mq1 'segue cluster init mq1 mq2 mq3 --directory mistake'
   expect_refusal 'may hold queues or users' on mq1 'sudo segue cluster install mistake/mq1.bundle'
-  quietly on mq1 "exec <password; $(block $guide 'Convert a single broker' 1)"
+  quietly on mq1 "exec <password; $(block $guide 'Convert a single broker' 1 | sed "s|10.0.0.0/24|$subnet.0/24|")"
   quietly on mq1 "$(block $guide 'Convert a single broker' 2 | sed '/cluster apply/,$d')"
   eventually on mq1 'sudo segue status | grep "Add the others"'
   expect_refusal 'no router uses node n3' on mq2 'sudo segue doctor'

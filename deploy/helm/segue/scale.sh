@@ -14,13 +14,18 @@ read_members() {
     members=$(echo "$metrics" | sed -n 's/^segue_router_node_up{.*node="\([^"]*\)".*/\1/p' | sort)
 }
 
-# Pods have consecutive numbers, so the release removes one if the next number exists.
-removes_pod() { getent hosts "$NODE_SERVICE-$REPLICAS.$NODE_SERVICE" >/dev/null; }
+# Succeeds if DNS works, and knows no pod with one of the next numbers.
+removes_no_pod() {
+  getent hosts kubernetes.default.svc >/dev/null || return 1
+  for number in $(seq "$REPLICAS" $((REPLICAS + 4))); do
+    if getent hosts "$NODE_SERVICE-$number.$NODE_SERVICE" >/dev/null; then return 1; fi
+  done
+}
 
 attempts=0
 until read_members; do
   attempts=$((attempts + 1))
-  if [ "$stage" = before ] && ! removes_pod; then
+  if [ "$stage" = before ] && removes_no_pod; then
     echo "no router answers, but this release removes no pod"
     exit 0
   fi

@@ -4,6 +4,7 @@ import collections
 import contextlib
 import itertools
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import segue
@@ -76,6 +77,38 @@ def test_a_job_that_runs_while_its_router_stops_is_not_repeated(start, cluster, 
     assert counts(connection, "results") == (2, 0)
 
 
+def test_a_call_without_a_reply_does_not_hold_up_other_work(cluster, connection):
+    connection.declare_queue("service")
+    with segue.connect(endpoints(cluster), shuffle_routers=False) as client, ThreadPoolExecutor() as pool:
+        call = pool.submit(client.call, "service", b"question", timeout=TIMEOUT)
+        request = connection.consume("service").receive(TIMEOUT)
+        cluster.processes["r1"].send_signal(signal.SIGTERM)
+        cluster.wait_for_log("r1", "router_stopping")
+        for _ in range(2):
+            client.publish_confirmed(connection.declare_queue("events").name, b"x")
+        connection.reply(request, b"answer")
+        assert call.result().body == b"answer"
+        assert cluster.processes.pop("r1").wait(TIMEOUT / 2) == 0
+
+
+def test_a_get_waits_for_the_next_router_and_a_deleted_queue_leaves_no_job(cluster, connection):
+    for queue in "jobs", "gone":
+        fill(connection, connection.declare_queue(queue).name, 2)
+    with segue.connect(endpoints(cluster), shuffle_routers=False) as client, ThreadPoolExecutor() as pool:
+        client.consume("gone", prefetch=2)
+        eventually(lambda: counts(connection, "gone") == (0, 2))
+        connection.delete_queue("gone")
+        first = client.get("jobs")
+        cluster.processes["r1"].send_signal(signal.SIGTERM)
+        cluster.wait_for_log("r1", "router_stopping")
+        client.queue_status("jobs")  # its reply follows the request to move
+        second = pool.submit(client.get, "jobs")
+        assert counts(client, "jobs") == (1, 1)
+        first.ack()
+        assert cluster.processes.pop("r1").wait(TIMEOUT / 2) == 0
+        assert not second.result().redelivered
+
+
 def test_other_protocols_do_not_wait_for_a_native_job(start, cluster, connection):  # noqa: F811
     fill(connection, connection.declare_queue("jobs").name, 1)
     assert start(endpoints(cluster)).do("consume jobs")("receive") == "0"
@@ -85,6 +118,7 @@ def test_other_protocols_do_not_wait_for_a_native_job(start, cluster, connection
     with pytest.raises(amqp_client.Closed, match="320"):
         other.channel()
     assert counts(connection, "jobs") == (0, 1)
+    assert cluster.stop("r1") == 0  # a second signal ends the wait
 
 
 @pytest.mark.parametrize("shutdown", ["1s"])

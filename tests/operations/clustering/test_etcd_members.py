@@ -12,6 +12,7 @@ import pytest
 from cluster import BIN, SOURCE, TIMEOUT, eventually
 from monitoring import Scrape
 from ports import reserve_port
+from processes import pause_process
 
 pytestmark = pytest.mark.slow
 
@@ -76,6 +77,7 @@ def members(tmp_path):
     started.start(*NAMES)
     try:
         started.wait_for_value("")
+        eventually(lambda: not list(tmp_path.glob("*/unconfirmed")))
         assert started.etcdctl("e1", "put", "key", "kept")
         yield started
     finally:
@@ -99,6 +101,20 @@ def test_a_member_without_data_rejoins_and_never_founds_a_second_etcd(members):
     members.wipe(*NAMES)
     members.start(*NAMES)
     members.wait_for_value("")
+
+
+def test_a_member_that_cannot_reach_the_others_at_first_rejoins_later(members):
+    members.wipe("e3")
+    for name in "e1", "e2":
+        pause_process(members.processes[name])
+    members.start("e3")
+    eventually((members.directory / "e3/data/member/wal").exists)
+    for name in "e1", "e2":
+        members.processes[name].send_signal(signal.SIGCONT)
+    eventually(lambda: members.etcdctl("e1", "get", "key"))
+    members.kill("e3")  # it has usually exited by now, because the leader expects its old log
+    members.start("e3")
+    members.wait_for_value("kept\n")
 
 
 def test_a_member_that_is_down_for_a_minute_is_reported(members, make_cluster):

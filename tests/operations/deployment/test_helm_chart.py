@@ -177,6 +177,12 @@ def test_the_network_policies_admit_the_calls_of_etcd_members_and_of_the_scaling
     assert ports("segue-router", "Job/segue-drain") == ports("segue-router", "Job/segue-grow") == {5680, 15692}
 
 
+@pytest.mark.parametrize("shutdown, seconds", [("10s", 60), ("5m", 330)])
+def test_a_router_gets_the_time_that_its_shutdown_may_take(render, shutdown, seconds):
+    objects = render(config={"timeouts": {"shutdown": shutdown}})
+    assert pod(objects, WORKLOADS["routers"])["spec"]["terminationGracePeriodSeconds"] == seconds
+
+
 def test_zones_come_only_from_the_machines(render):
     with pytest.raises(ValueError, match="nodes.zoneLabel"):
         render(nodes={"zones": ["a", "b", "c"]})

@@ -82,6 +82,29 @@ def test_a_queue_that_was_declared_again_keeps_its_own_messages_and_arguments(cl
     cluster.segue("restore", tmp_path / "backup", "--queue", "unknown", code=66)
 
 
+@pytest.mark.parametrize("arguments", [{"x-max-length": 5}, {"x-max-length-bytes": 7}, {"x-last-value": True}])
+def test_a_restore_never_displaces_the_current_messages(cluster, tmp_path, arguments):
+    cluster.api("PUT", "queues/%2F/orders", {"durable": True, "arguments": arguments})
+    cluster.segue("publish", "--queue", "orders", "--lines", "--confirm", stdin=lines(1, 5))
+    cluster.segue("backup", "--online", tmp_path / "backup")
+    cluster.api("DELETE", "queues/%2F/orders/contents")
+    cluster.segue("publish", "--queue", "orders", "--confirm", "--body", "new")
+    cluster.segue("restore", tmp_path / "backup", "--queue", "orders", code=1)
+    assert cluster.segue("consume", "orders", "--count", "1", "--ack") == "new\n"
+    cluster.segue("restore", tmp_path / "backup", "--queue", "orders")
+
+
+def test_a_purged_queue_does_not_take_its_messages_for_duplicates(cluster, tmp_path):
+    cluster.api("PUT", "queues/%2F/orders", {"durable": True, "arguments": {"x-deduplication-window": 3_600_000}})
+    cluster.segue("publish", "--queue", "orders", "--header", "x-deduplication-id=a", "--confirm", "--body", "once")
+    cluster.segue("backup", "--online", tmp_path / "backup")
+    cluster.api("DELETE", "queues/%2F/orders/contents")
+    cluster.segue("restore", tmp_path / "backup", "--queue", "orders")
+    assert "once" in cluster.segue("browse", "orders")
+    (tmp_path / "backup/n2/manifest").write_text("damaged")
+    cluster.segue("restore", tmp_path / "backup", "--queue", "orders", code=1)
+
+
 def test_an_incomplete_restore_says_what_repeating_it_duplicates(cluster, tmp_path):
     cluster.segue("queue", "declare", "orders")
     cluster.segue("publish", "--queue", "orders", "--lines", "--confirm", stdin=lines(1, 20))

@@ -173,6 +173,7 @@ replication:
 {{- $annotations := dict }}
 {{- if has .role (list "node" "router") }}
 {{- $annotations = dict "prometheus.io/scrape" "true" "prometheus.io/port" "15692" }}
+{{- $_ := set $annotations "kubectl.kubernetes.io/default-container" .role }}
 {{- /* Nodes read the definitions only when they start. */}}
 {{- $definitions := ternary (include "segue.definitions" .root) "" (eq .role "node") }}
 {{- $_ := set $annotations "checksum/settings" (print (include "segue.settings" .root) $definitions | sha256sum) }}
@@ -209,7 +210,10 @@ serviceAccountName: {{ include "segue.serviceAccount" .root }}
 automountServiceAccountToken: false
 # Service links would define variables that start with SEGUE_.
 enableServiceLinks: false
-terminationGracePeriodSeconds: 60
+{{- /* Adding timeouts.shutdown to the start of Unix time converts it to seconds. */}}
+{{- $shutdown := dig "timeouts" "shutdown" "10s" (.root.Values.config | default dict) | toString }}
+{{- $seconds := toDate "2006-01-02Z07" "1970-01-01Z" | dateModify $shutdown | unixEpoch }}
+terminationGracePeriodSeconds: {{ max 60 (add $seconds 30) }}
 securityContext: {{ toJson .root.Values.podSecurityContext }}
 {{- with .root.Values.image.pullSecrets }}
 imagePullSecrets:

@@ -56,7 +56,8 @@ def unpack(session: Session, consumer: int, tag: int, batch: types_pb2.DeliveryB
     consistent = 0 < len(sizes) == len(indexes) == len(flags) == len(counts) == len(offsets)
     if not consistent or sum(sizes) != len(bodies) or max(indexes) >= len(headers):
         raise Error(ErrorCode.FRAME_ERROR, "the router sent a malformed batch")
-    session.unsettled += len(sizes) if tag else 0
+    if tag:
+        session.unsettled[consumer] += len(sizes)
     starts = [0, *itertools.accumulate(sizes)]
     return [
         Message(session, consumer, tag and tag + i, headers[at], bodies[starts[i] : starts[i + 1]], flag, count, offset)
@@ -237,7 +238,7 @@ class Consumers:
     def has_jobs(self, session: Session) -> bool:
         """Returns True while the application holds a delivery that it has not settled."""
         buffered = (len(one.withheld or one.buffer) for one in self._subscribed.values() if not one.consume.no_ack)
-        return session.unsettled > sum(buffered)
+        return session.unsettled.total() > sum(buffered)
 
     def _send_pause(self, subscription: Subscription) -> None:
         def on_done(request: Request) -> None:
@@ -358,7 +359,8 @@ class Consumers:
                 subscription.put(messages)
             self.report_received(subscription)
 
-    def on_cancelled(self, cancelled: pb.ConsumerCancelled) -> None:
+    def on_cancelled(self, session: Session, cancelled: pb.ConsumerCancelled) -> None:
+        del session.unsettled[cancelled.consumer]  # the application may never take its buffered messages
         if subscription := self._subscribed.get(cancelled.consumer):
             if cancelled.reason.cause.reason == types_pb2.ErrorCause.QUEUE_RESTARTED and not subscription.closing:
                 self._retry(subscription)
@@ -367,7 +369,10 @@ class Consumers:
 
     def _count(self, message: Message, unseen: bool) -> None:
         message.settled = True
-        message.session.unsettled -= 1
+        unsettled = message.session.unsettled
+        unsettled[message.consumer] -= 1
+        if unsettled[message.consumer] <= 0:
+            del unsettled[message.consumer]
         if (subscription := self._subscribed.get(message.consumer)) and subscription.window:
             subscription.unsettled.pop(message.tag, None)
             if not unseen:

@@ -1,4 +1,5 @@
 import logging
+import math
 from collections import deque
 from collections.abc import Callable
 from functools import partial
@@ -20,6 +21,9 @@ log = logging.getLogger("segue")
 
 # The oldest events are dropped while a callback or log handler hangs.
 _MAX_EVENTS = 10_000
+# Before a move, new work waits this long for the answers to earlier work, which may never come.
+_MAX_DEFERRAL = 1.0
+_DEPARTURE_CHECK_INTERVAL = 0.02
 
 
 class Protocol:
@@ -110,8 +114,7 @@ class Protocol:
         if session.departure and now >= session.departure[1]:
             session.departure = None
             self.consumers.resume()
-        # Before a move, the application's jobs use the connection as usual. After them, new work waits.
-        defers = session.departure is not None and not self.consumers.has_jobs(session)
+        defers = self._defers_work(session, now)
         # In this order, a request sees the effect of earlier publishes and settlements.
         if not defers:
             self.calls.send()
@@ -124,7 +127,7 @@ class Protocol:
                 session.has_left = True
                 self.lose(Error(ErrorCode.CONNECTION_FORCED, session.departure[0].reason), now)
                 return now
-            deadline = min(deadline, session.departure[1])
+            deadline = min(deadline, session.departure[1], session.defers_until or now + _DEPARTURE_CHECK_INTERVAL)
         if now >= session.last_sent + heartbeat / 2:
             session.send(pb.ClientFrame(heartbeat=pb.Heartbeat()))
             session.last_sent = now
@@ -180,6 +183,14 @@ class Protocol:
         elif not self.error:
             self._emit(self._options.on_state, ConnectionState.CONNECTING, reason)
 
+    def _defers_work(self, session: Session, now: float) -> bool:
+        """Returns True if new work must wait for a move. While the application has jobs, it can use the connection."""
+        if not session.departure or self.consumers.has_jobs(session) or now >= (session.defers_until or math.inf):
+            session.defers_until = None
+        elif not session.defers_until:
+            session.defers_until = now + _MAX_DEFERRAL
+        return session.defers_until is not None
+
     def _emit(self, function: Callable[..., object] | None, *arguments: object) -> None:
         if function:
             self.events.append(partial(function, *arguments))
@@ -217,7 +228,7 @@ class Protocol:
                 session.departure = (frame.reconnect, self.consumers.now + frame.reconnect.timeout_ms / 1000)
                 self.consumers.pause(frame.reconnect.consumers)
             case "consumer_cancelled":
-                self.consumers.on_cancelled(frame.consumer_cancelled)
+                self.consumers.on_cancelled(session, frame.consumer_cancelled)
             case "settle_ok" if frame.settle_ok.confirm_id:
                 error = frame.settle_ok.error if frame.settle_ok.HasField("error") else None
                 self.requests.on_reply(pb.Reply(request_id=frame.settle_ok.confirm_id, error=error), b"")

@@ -69,10 +69,13 @@ class Requests:
         return bool(self._sent)
 
     def send(self, session: Session, defers: bool = False) -> None:
-        """With `defers`, keeps the requests that can wait for the next session."""
+        """Before a move, keeps the gets for the next session. With `defers`, keeps all requests that can wait."""
+
+        def is_sendable(request: Request) -> bool:
+            return request.session_only or not (defers or (session.departure and request.frame.request.HasField("get")))
+
         while self._waiting and len(self._sent) < _MAX_IN_FLIGHT:
-            sendable = (request for request in self._waiting.values() if request.session_only or not defers)
-            if not (request := next(sendable, None)):
+            if not (request := next(filter(is_sendable, self._waiting.values()), None)):
                 return
             del self._waiting[request.id]
             size, limit = request.frame.ByteSize() + FRAME_OVERHEAD_BYTES, session.limits.max_frame_bytes

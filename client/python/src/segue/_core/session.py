@@ -1,4 +1,5 @@
 import secrets
+from collections import Counter
 
 from .._errors import Error, ErrorCode
 from ..v1 import client_pb2 as pb
@@ -18,10 +19,12 @@ class Session:
         #: Empty until the router has accepted the session.
         self.limits = pb.HelloOk()
         self.open = self.ended = False
-        #: The number of deliveries that need a settlement and have none yet, including the buffered ones.
-        self.unsettled = 0
+        #: The number of each consumer's deliveries that still need a settlement, including the buffered ones.
+        self.unsettled: Counter[int] = Counter()
         #: If the router has asked the client to move: its request, and the time at which the client stays instead.
         self.departure: tuple[pb.Reconnect, float] | None = None
+        #: While new work waits for that move: when it must be sent anyway.
+        self.defers_until: float | None = None
         #: True if the client has moved. The owner must still send the rest of the output.
         self.has_left = False
         self._epoch = secrets.randbits(64) | 1
