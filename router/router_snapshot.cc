@@ -87,11 +87,14 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
       .add(status.shards_size() - available, {{"state", "unavailable"}});
   report_.gauge("segue_router_node_up", "1 while the link to the node is up, otherwise 0.");
   for (const auto& [id, node] : nodes.all()) report_.add(node->up, {{"node", id}});
-  report_.gauge("segue_router_node_draining", "1 for a node that is draining or drained.");
+  report_.gauge("segue_router_node_draining",
+                "1 while the node is draining or drained, otherwise 0.");
   for (const v1::NodeDescription& node : status.nodes()) {
-    if (!node.draining()) continue;
-    report_.add(1, {{"node", node.id()},
-                    {"started_by", node.drained_automatically() ? "automation" : "operator"}});
+    const bool is_automatic = node.drained_automatically();
+    report_.add(node.draining() && is_automatic,
+                {{"node", node.id()}, {"started_by", "automation"}});
+    report_.add(node.draining() && !is_automatic,
+                {{"node", node.id()}, {"started_by", "operator"}});
   }
   report_.gauge("segue_router_node_clock_skew_seconds", "How far the node's clock is ahead.");
   for (const auto& [id, node] : nodes.all()) {

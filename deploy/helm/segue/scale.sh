@@ -40,7 +40,7 @@ done
 wanted=$(seq -f "$NODE_SERVICE-%g" 0 $((REPLICAS - 1)) | sort)
 if [ "$stage" = before ]; then
   echo "$members" | grep -qvxF "$wanted" || { echo "no node leaves"; exit 0; }
-elif [ "$members" = "$wanted" ] && ! echo "$metrics" | grep -q '^segue_router_node_draining.*"automation"'; then
+elif [ "$members" = "$wanted" ] && ! echo "$metrics" | grep -q '^segue_router_node_draining.*"automation".* 1$'; then
   echo "the cluster has the nodes of this release"
   exit 0
 fi
