@@ -383,7 +383,9 @@ eventually kubectl wait --for condition=Ready pod/segue-{node,etcd}-1
 eventually in_sync
 
 say "enlarging the volumes"
+before=$(pod_ids segue-node-{0,1,2})
 follow 'Enlarge the volumes' 1
+[ "$(pod_ids segue-node-{0,1,2})" = "$before" ] || fail "enlarging the volumes replaced the pods"
 expect_output 40Gi kubectl get statefulset/segue-node -o 'jsonpath={..storage}'
 stop_publisher
 

@@ -183,6 +183,15 @@ def test_a_router_gets_the_time_that_its_shutdown_may_take(render, shutdown, sec
     assert pod(objects, WORKLOADS["routers"])["spec"]["terminationGracePeriodSeconds"] == seconds
 
 
+def test_the_command_in_the_pod_of_a_node_reaches_routers_that_are_not_ready(render):
+    objects = render(service={"type": "LoadBalancer"})
+    environment = {entry["name"]: entry.get("value") for entry in container(objects, "StatefulSet/segue-node")["env"]}
+    assert environment["SEGUE_ROUTER"] == "tcp://segue:5680,tcp://segue-router:5680"
+    service = objects["Service/segue-router"]["spec"]
+    assert service["publishNotReadyAddresses"] and "type" not in service
+    assert service["selector"] == objects["Service/segue"]["spec"]["selector"]
+
+
 def test_zones_come_only_from_the_machines(render):
     with pytest.raises(ValueError, match="nodes.zoneLabel"):
         render(nodes={"zones": ["a", "b", "c"]})

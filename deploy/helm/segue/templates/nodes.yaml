@@ -91,7 +91,7 @@ spec:
             {{- end }}
             # For the `segue` command in this pod.
             - {name: TMPDIR, value: /var/lib/segue}
-            - {name: SEGUE_ROUTER, value: "tcp://{{ .Release.Name }}:5680"}
+            - {name: SEGUE_ROUTER, value: "tcp://{{ .Release.Name }}:5680,tcp://{{ .Release.Name }}-router:5680"}
             - {name: SEGUE_ROUTER_KEY_FILE, value: /etc/segue/secrets/{{ $publicKey }}}
             {{- include "segue.entries" .Values.nodes.extraEnv | nindent 12 }}
           ports:

@@ -28,6 +28,20 @@ spec:
     - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}}
     {{- end }}
 ---
+# While the catalog is unavailable, no router is ready, and the Service above has no endpoint. The `segue` command in a
+# node's pod then uses this one, so that an operator can still see the status and repair the cluster.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "segue.metadata" $router | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "segue.selector" $router | nindent 4 }}
+  ports:
+    - {name: segue, port: 5680, targetPort: segue}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
