@@ -129,8 +129,7 @@ def test_the_etcd_of_the_image(machine, tmp_path, ipv6):
     machine.run(BIN / "segue", "keygen", "--etcd", "both", "tls")
     script = (SOURCE / "deploy/start-etcd.sh").read_text()
     script = script.replace("/etc/segue/etcd", f"{tmp_path}/tls").replace("/var/lib/etcd", str(tmp_path))
-    machine.start("sh", "-c", script, ETCD_ADVERTISE_CLIENT_URLS="https://both:2379",
-                  ETCD_INITIAL_ADVERTISE_PEER_URLS="https://both:2380",
+    machine.start("sh", "-c", script, PATH=f"{BIN}:{os.environ['PATH']}", ETCD_NAME="default",
                   ETCD_INITIAL_CLUSTER="default=https://both:2380")
     tls = ssl._create_unverified_context()
     tls.load_cert_chain(tmp_path / "tls/tls.crt", tmp_path / "tls/tls.key")
