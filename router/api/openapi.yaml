@@ -47,7 +47,7 @@ paths:
       summary: Get the version of RabbitMQ whose API Segue implements
       security: []
       responses:
-        "200": {description: OK, content: {application/json: {schema: {type: string}}}}
+        "200": {$ref: "#/components/responses/Version"}
   /whoami:
     get:
       summary: Get the logged-in user
@@ -1516,6 +1516,7 @@ components:
       content: {application/json: {schema: {type: object, properties: {name: {type: string}}}}}
     Overview: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Overview"}}}}
     RightsList: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/RightsList"}}}}
+    Version: {description: OK, content: {application/json: {schema: {type: string}}}}
     WhoAmI: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/WhoAmI"}}}}
     Health: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Health"}}}}
     Node: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Node"}}}}

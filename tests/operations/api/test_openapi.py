@@ -26,7 +26,7 @@ def validate(method, path, answer):
 def test_every_route_is_described():
     routes = {(method.lower(), "/" + path) for source in API.glob("*_routes.cc")
               for method, path in re.findall(r'{"([A-Z]+)", "([^"]+)",', source.read_text())}
-    routes.add(("get", "/auth"))  # which the server answers before the login
+    routes |= {("get", "/auth"), ("get", "/version")}  # which the server answers before the login
     assert routes == {(method, path) for path, item in DESCRIPTION["paths"].items()
                       for method in item if method != "parameters"}
 

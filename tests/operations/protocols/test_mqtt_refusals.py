@@ -149,6 +149,7 @@ def test_a_will_is_dropped_before_the_deduplication_window_ends(on_disks):  # no
     assert failed_wills(cluster) == 1
 
 
+@pytest.mark.separate_processes
 def test_a_will_outlasts_the_shard_timeout(make_cluster):
     cluster = make_cluster(nodes=1, mqtt=True, settings={"timeouts": {"shard_unavailable_timeout": "200ms"}})
     client = device(cluster, "dead")
