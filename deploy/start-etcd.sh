@@ -35,7 +35,10 @@ if [ -e $unconfirmed ]; then
   # shellcheck source=/dev/null
   . $settings
   {
-    until curl --silent --fail --output /dev/null --max-time 5 $ETCD_LISTEN_METRICS_URLS/health; do sleep 1; done
+    until curl --silent --fail --output /dev/null --max-time 5 $ETCD_LISTEN_METRICS_URLS/health; do
+      kill -0 $$ 2>/dev/null || exit 0  # etcd has exited
+      sleep 1
+    done
     rm $unconfirmed
   } &
 fi
