@@ -45,11 +45,11 @@ elif [ "$members" = "$wanted" ] && ! echo "$metrics" | grep -q '^segue_router_no
   exit 0
 fi
 
-echo "$CLUSTER_FILE" >/work/cluster.yaml
+echo "$CLUSTER_FILE" >/run/segue/cluster.yaml
 # A move fails if one of its nodes restarts, as they do when the release also changes a setting.
 for attempt in 1 2 3 4 5 6 7 8 9 10; do
   segue --user admin --password-file /etc/segue/secrets/admin-password \
-    cluster apply /work/cluster.yaml --automatic --wait &
+    cluster apply /run/segue/cluster.yaml --automatic --wait &
   wait $! && exit 0
   echo "attempt $attempt has failed"
   sleep $((attempt * 2)) &

@@ -31,7 +31,7 @@ class Release:
 
     def run(self, stage, replicas):
         script = (SOURCE / "deploy/helm/segue/scale.sh").read_text()
-        for path in "/etc/segue/secrets", "/work/":
+        for path in "/etc/segue/secrets", "/run/segue/":
             script = script.replace(path, f"{self.directory}/")
         variables = {"PATH": f"{BIN}:{os.environ['PATH']}", "REPLICAS": str(replicas), "NODE_SERVICE": "n",
                      "METRICS_URL": f"http://{self.cluster.address(listener='metrics')}/metrics",

@@ -53,7 +53,7 @@ spec:
             {{- end }}
           volumeMounts:
             - {name: secrets, mountPath: /etc/segue/secrets, readOnly: true}
-            - {name: work, mountPath: /work}
+            - {name: work, mountPath: /run/segue}
       volumes:
         - name: secrets
           secret:
