@@ -116,7 +116,7 @@ std::map<std::string, std::uint32_t> surplus_sessions(const v1::ClusterStatusOk&
 }
 
 client::Status balance_clients(Console& console, client::Connection& connection, bool dry_run) {
-  // Also has the sessions that were asked and have stayed, because they are busy.
+  // Never ask this command's own session, or a session that has stayed after an earlier request.
   std::set<std::uint64_t> excluded = {
       connection.server().value_or(client::ServerInfo()).session_id};
   for (int round = 0;; ++round) {

@@ -118,7 +118,7 @@ std::uint64_t max_lag(const Queue& queue) {
 }
 
 /// Returns the age of the message that a stream's slowest consumer reads next, or 0 if `lag` is 0.
-/// See Queue::head_age_ms() for the times.
+/// A message whose arrival time is unknown counts from `unknown_arrival_ms`.
 std::uint64_t lag_age_ms(const Queue& stream, std::uint64_t lag, std::int64_t unknown_arrival_ms,
                          std::int64_t now_ms) {
   if (lag == 0) return 0;

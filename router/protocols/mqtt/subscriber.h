@@ -123,7 +123,7 @@ class Subscriber {
   void remove_bindings();
 
   void end_filter(const Outcome& outcome);
-  /// Answers the oldest packet, all of whose filters have ended.
+  /// Sends the SUBACK or UNSUBACK of the oldest packet. Requires a result for each of its filters.
   void answer();
 
   Context& context_;
