@@ -12,6 +12,7 @@
 #include "common/config/config_security.h"
 #include "common/metrics/histogram.h"
 #include "common/process/descriptor_limit.h"
+#include "common/process/machine.h"
 #include "common/zmq/listener.h"
 #include "common/zmq/zmq_socket.h"
 #include "node/base/peer/local_links.h"
@@ -153,7 +154,7 @@ class NodeProcessImpl final : public NodeProcess, private NodePlatform {
   Logger& log_;
   ServiceLoop& loop_;
   Poller& poller_;
-  ZmqContext context_;
+  ZmqContext context_{io_threads_for(usable_cores())};
   Wakeup wakeup_;
   Listener listener_;
   ZmqServerTransport remote_links_{listener_};

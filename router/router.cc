@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <thread>
 #include <utility>
 
 #include "common/monitoring/cluster_health.h"
+#include "common/process/machine.h"
 #include "common/proto_helpers/error_cause.h"
 #include "common/proto_helpers/listing.h"
 #include "router/audit/audit_log.h"
@@ -60,7 +60,7 @@ SessionCore::Options core_options(const ClusterConfig& config, const MemoryShare
 
 Authenticator::Options login_options(const ClusterConfig& config, const MemoryShares& shares) {
   const std::uint64_t hashes =
-      std::min<std::uint64_t>(shares.password_hashes(), std::thread::hardware_concurrency());
+      std::min(shares.password_hashes(), static_cast<std::uint64_t>(usable_cores()));
   return {config.security.require_login || config.oauth.enabled(),
           std::clamp<std::size_t>(hashes, 1, kMaxBackgroundTasks - TokenVerifier::kBackgroundTasks),
           config.security.allow_remote_guest};

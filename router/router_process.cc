@@ -14,6 +14,7 @@
 #include "common/config/listeners.h"
 #include "common/process/descriptor_limit.h"
 #include "common/process/logging.h"
+#include "common/process/machine.h"
 #include "common/tcp_server/server.h"
 #include "common/zmq/listener.h"
 #include "common/zmq/mailbox.h"
@@ -188,7 +189,7 @@ class RouterProcessImpl final : public RouterProcess, private ClientOutput {
   const Clock& clock_;
   Poller& poller_;
   SystemRandom random_;
-  ZmqContext context_;
+  ZmqContext context_{io_threads_for(usable_cores())};
   Listener clients_;
   Router router_;
   NodeLinks nodes_;

@@ -11,4 +11,8 @@ namespace segue {
 std::optional<std::uint64_t> cgroup_memory_limit(const std::string& root = "",
                                                  const std::string& pid = "self");
 
+/// Returns the lowest CPU quota of this process's cgroup and its ancestors, in cores, or nullopt if
+/// there is none.
+std::optional<double> cgroup_cpu_limit(const std::string& root = "");
+
 }  // namespace segue

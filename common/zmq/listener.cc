@@ -13,7 +13,7 @@
 namespace segue {
 namespace {
 
-constexpr int kAcceptCountBits = 40;
+constexpr int kGenerationBits = 40;
 constexpr Duration kMaintenanceInterval = std::chrono::milliseconds(1);
 // Bounds the time that one call of receive() spends on discarding messages.
 constexpr int kMaxReadsPerReceive = 256;
@@ -25,8 +25,8 @@ constexpr Duration kMaxRebindBackoff = std::chrono::seconds(1);
 // A socket and its two monitor sockets.
 constexpr int kListeningDescriptors = 3;
 
-std::uint64_t connection_id(int descriptor, std::uint64_t accepted) {
-  return static_cast<std::uint64_t>(descriptor) << kAcceptCountBits | accepted;
+std::uint64_t connection_id(int descriptor, std::uint64_t generation) {
+  return static_cast<std::uint64_t>(descriptor) << kGenerationBits | generation;
 }
 
 std::string peer_of(std::uint64_t id) {
@@ -101,6 +101,8 @@ void Listener::rebind(TimePoint now) {
   Status status = check_free_descriptors(kListeningDescriptors);
   if (status) {
     for (const auto& [id, connection] : connections_) end(id, State::kClosed);
+    ++generation_;
+    for (auto& [number, descriptor] : descriptors_) descriptor = {generation_};
     poller_.remove(socket_);
     socket_.set_linger({});
     socket_ = listening_socket(context_, socket_options_);
@@ -133,7 +135,7 @@ bool Listener::receive(WireMessage& message) {
     if (take_disconnect(message)) return true;
     ++reads_;
     if (ZmqSocket::Origin origin; socket_.receive(message, &origin)) {
-      if (identify(message, origin)) return true;
+      if (identify(message, origin, now)) return true;
       continue;
     }
     empty_at_ = reads_;
@@ -147,42 +149,72 @@ void Listener::maintain(TimePoint now) {
   next_maintenance_ = now + kMaintenanceInterval;
   if (rebind_at_ && now >= *rebind_at_) rebind(now);
   if (rebind_at_) poller_.wake_within(*rebind_at_ - now);
-  // Read the events after the requests, so that `accepted_` includes every requesting connection.
+  // Read the events after the requests, so that `generation_` counts the end of every connection
+  // whose descriptor a requesting connection has reused.
   zap_.read_requests(now);
   while (const auto event = socket_.next_event()) on_event(*event, now);
   guard_.check(now);
-  zap_.answer_requests(now, accepted_);
+  zap_.answer_requests(now, generation_);
   if (guard_.needs_timer()) poller_.wake_within(ConnectionGuard::kCheckInterval);
 }
 
 void Listener::on_event(const ZmqSocket::Event& event, TimePoint now) {
   using Type = ZmqSocket::Event::Type;
   if (event.type == Type::kHandshakeSucceeded || event.type == Type::kHandshakeFailed) {
-    accepted_at_last_handshake_ = accepted_;
+    ++handshakes_;
+  } else if (event.type == Type::kDisconnected) {
+    add_if_unreported(event.descriptor, now);
+    on_disconnected(event.descriptor);
+  } else if (event.type == Type::kConnected) {
+    Descriptor& descriptor = descriptors_[event.descriptor];
+    if (descriptor.late_accepts > 0) {
+      --descriptor.late_accepts;
+      return;
+    }
+    // ZeroMQ reports no disconnect for a connection that it ends without an error.
+    if (descriptor.is_in_use) on_disconnected(event.descriptor);
+    add_connection(event.descriptor, now).handshakes_before = handshakes_;
   }
-  if (event.type != Type::kConnected && event.type != Type::kDisconnected) return;
-  // Both events imply that the previous connection with this descriptor has ended.
-  const auto previous = find_by_descriptor(event.descriptor, accepted_);
-  if (previous != connections_.end()) {
-    log_if_incompatible(previous->first, previous->second);
-    end(previous->first, State::kDisconnected);
-  }
-  if (event.type == Type::kDisconnected) return;
-  // The descriptor may already have been closed and reused. In that case a kDisconnected event is
-  // queued, and maintain() handles it before anything acts on the descriptor.
-  const BorrowedSocket socket(event.descriptor);
-  const Id id = connection_id(event.descriptor, ++accepted_);
-  const std::string address = socket.peer_address();
-  connections_.emplace(id, Connection{socket, address});
-  guard_.add(id, address, now);
 }
 
-void Listener::log_if_incompatible(Id id, const Connection& connection) {
+Listener::Connection& Listener::add_connection(int descriptor, TimePoint now) {
+  descriptors_[descriptor].is_in_use = true;
+  // The descriptor may already have been closed and reused. In that case a kDisconnected event is
+  // queued, and maintain() handles it before anything acts on the descriptor.
+  const BorrowedSocket socket(descriptor);
+  const Id id = connection_id(descriptor, descriptors_[descriptor].generation);
+  const std::string address = socket.peer_address();
+  Connection& added = connections_.emplace(id, Connection{socket, address}).first->second;
+  guard_.add(id, address, now);
+  return added;
+}
+
+bool Listener::add_if_unreported(int descriptor, TimePoint now) {
+  if (descriptors_[descriptor].is_in_use) return false;
+  ++descriptors_[descriptor].late_accepts;
+  add_connection(descriptor, now);
+  return true;
+}
+
+void Listener::on_disconnected(int descriptor) {
+  Descriptor& freed = descriptors_[descriptor];
+  // The connection is missing if this listener has closed it and receive() has reported that.
+  const auto ended = connections_.find(connection_id(descriptor, freed.generation));
+  if (ended != connections_.end()) {
+    log_if_incompatible(ended->second);
+    end(ended->first, State::kDisconnected);
+  }
+  freed.generation = ++generation_;
+  freed.is_in_use = false;
+}
+
+void Listener::log_if_incompatible(const Connection& connection) {
   // A handshake event does not name its connection, so any such event since the accept may have
   // been this one's. A refusal can thus be missed, but the peer's socket keeps reconnecting. A port
   // probe that only connects and closes does cause an event.
-  const std::uint64_t accept_count = id % (std::uint64_t{1} << kAcceptCountBits);
-  if (connection.state != State::kOpen || accept_count <= accepted_at_last_handshake_) return;
+  const bool had_handshake =
+      connection.handshakes_before != handshakes_ || !connection.routing_id.empty();
+  if (connection.state != State::kOpen || had_handshake) return;
   log_.warn("handshake_refused",
             {{"address", connection.address},
              {"reason",
@@ -191,15 +223,18 @@ void Listener::log_if_incompatible(Id id, const Connection& connection) {
 }
 
 Listener::Connections::iterator Listener::find_by_descriptor(int descriptor,
-                                                             std::uint64_t accepted) {
-  auto found = connections_.upper_bound(connection_id(descriptor, accepted));
+                                                             std::uint64_t generation) {
+  auto found = connections_.upper_bound(connection_id(descriptor, generation));
   if (found == connections_.begin()) return connections_.end();
   --found;
-  return found->first > connection_id(descriptor, 0) ? found : connections_.end();
+  return found->first >= connection_id(descriptor, 0) ? found : connections_.end();
 }
 
-bool Listener::identify(WireMessage& message, const ZmqSocket::Origin& origin) {
-  // The user id is the value that `accepted_` had during the sender's handshake.
+bool Listener::identify(WireMessage& message, const ZmqSocket::Origin& origin, TimePoint now) {
+  if (origin.descriptor < 0) return false;
+  // The user id is the value that `generation_` had during the sender's handshake.
+  const bool is_current = origin.user_id >= descriptors_[origin.descriptor].generation;
+  if (is_current && add_if_unreported(origin.descriptor, now)) maintain(now);
   const auto found = find_by_descriptor(origin.descriptor, origin.user_id);
   if (found == connections_.end()) return false;
   auto& [id, connection] = *found;

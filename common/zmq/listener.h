@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "common/base/clock.h"
@@ -54,6 +55,9 @@ class Listener final : private ConnectionGuard::Host {
   /// Changes ConnectionGuard::Limits::max_connections.
   void set_max_connections(std::size_t connections) { guard_.set_max_connections(connections); }
 
+  /// Returns the number of connections, including ended ones that receive() has yet to remove.
+  std::size_t connection_count() const { return connections_.size(); }
+
   /// Receives one message or disconnect without blocking. Returns false if there is none. Also
   /// answers handshakes and enforces the limits, so it must be called in every loop iteration.
   bool receive(WireMessage& message);
@@ -82,7 +86,7 @@ class Listener final : private ConnectionGuard::Host {
   std::uint64_t unsent_bytes(std::string_view peer) const;
 
  private:
-  /// A descriptor number in the high bits, and a count of accepted connections in the low bits.
+  /// A descriptor number in the high bits, and its Descriptor::generation in the low bits.
   using Id = ConnectionGuard::Id;
   enum class State {
     kOpen,
@@ -92,6 +96,8 @@ class Listener final : private ConnectionGuard::Host {
   struct Connection {
     BorrowedSocket socket;
     std::string address;
+    /// The value of `handshakes_` when ZeroMQ reported the accept, if that came first.
+    std::optional<std::uint64_t> handshakes_before = {};
     State state = State::kOpen;
     std::string routing_id = {};  // empty until the first message
     std::string public_key = {};  // likewise, and empty without encryption
@@ -100,6 +106,18 @@ class Listener final : private ConnectionGuard::Host {
     ZmqSocket::ByteCounter unsent_replies = {};
   };
   using Connections = std::map<Id, Connection>;
+  /// Follows the connections that use one descriptor number, one after the other.
+  ///
+  /// One I/O thread accepts a connection and may pass it to another, so the report of an accept can
+  /// be late. Only disconnects are reported in order, and therefore they separate the connections.
+  struct Descriptor {
+    /// The value of `generation_` just after the previous connection ended.
+    std::uint64_t generation = 0;
+    /// True once the current connection has been added to `connections_`.
+    bool is_in_use = false;
+    /// The number of connections that were added before the report of their accept.
+    int late_accepts = 0;
+  };
   struct BoundEndpoint {
     std::string endpoint;
     bool encrypted;
@@ -117,12 +135,17 @@ class Listener final : private ConnectionGuard::Host {
   /// Handles connection events, handshakes and limits.
   void maintain(TimePoint now);
   void on_event(const ZmqSocket::Event& event, TimePoint now);
+  Connection& add_connection(int descriptor, TimePoint now);
+  /// Adds the current connection of `descriptor` if its accept has not been reported yet. Returns
+  /// true if it was added.
+  bool add_if_unreported(int descriptor, TimePoint now);
+  void on_disconnected(int descriptor);
   /// Logs a connection that has just ended, if ZeroMQ refused it without reporting a failure.
-  void log_if_incompatible(Id id, const Connection& connection);
-  /// Returns the connection that had `descriptor` when `accepted` connections had been accepted.
-  Connections::iterator find_by_descriptor(int descriptor, std::uint64_t accepted);
+  void log_if_incompatible(const Connection& connection);
+  /// Returns the connection that had `descriptor` when `generation_` had the value `generation`.
+  Connections::iterator find_by_descriptor(int descriptor, std::uint64_t generation);
   /// Fills in the message's peer and address. Returns false if the message must be discarded.
-  bool identify(WireMessage& message, const ZmqSocket::Origin& origin);
+  bool identify(WireMessage& message, const ZmqSocket::Origin& origin, TimePoint now);
   /// Reports one ended connection whose messages have all been read. Returns false if there is
   /// none.
   bool take_disconnect(WireMessage& message);
@@ -144,10 +167,11 @@ class Listener final : private ConnectionGuard::Host {
   ConnectionGuard guard_;
   Connections connections_;
   std::deque<Id> ended_;  // connections whose end is not yet reported, oldest first
-  std::uint64_t accepted_ = 0;
-  std::uint64_t accepted_at_last_handshake_ = 0;  // whether it succeeded or failed
-  std::uint64_t reads_ = 0;                       // attempts to read from `socket_`
-  std::uint64_t empty_at_ = 0;                    // the last attempt that found no message
+  std::unordered_map<int, Descriptor> descriptors_;
+  std::uint64_t generation_ = 0;  // increases whenever a descriptor becomes free
+  std::uint64_t handshakes_ = 0;  // successful and failed ones
+  std::uint64_t reads_ = 0;       // attempts to read from `socket_`
+  std::uint64_t empty_at_ = 0;    // the last attempt that found no message
   TimePoint next_maintenance_{};
 };
 

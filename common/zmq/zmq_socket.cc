@@ -128,11 +128,18 @@ SharedBytes bytes_of(zmq::message_t frame) {
 
 }  // namespace
 
+int io_threads_for(int cores) {
+  // Leave one core to the event loop. It can supply only about four threads with data to encrypt.
+  constexpr int kMaxIoThreads = 4;
+  return std::clamp(cores - 1, 1, kMaxIoThreads);
+}
+
 struct ZmqContext::Holder {
   zmq::context_t context;
 };
 
-ZmqContext::ZmqContext() : holder_(std::make_unique<Holder>()) {
+ZmqContext::ZmqContext(int io_threads) : holder_(std::make_unique<Holder>()) {
+  holder_->context.set(zmq::ctxopt::io_threads, io_threads);
   holder_->context.set(zmq::ctxopt::max_sockets, 16384);
 }
 

@@ -21,10 +21,14 @@ class MessageLite;
 
 namespace segue {
 
-/// Owns ZeroMQ's I/O thread. Must outlive its sockets. Thread-safe.
+/// Returns the number of I/O threads for a router or node that may use `cores` cores.
+int io_threads_for(int cores);
+
+/// Owns ZeroMQ's I/O threads, which read, write and encrypt. Each connection uses one of them. Must
+/// outlive its sockets. Thread-safe.
 class ZmqContext {
  public:
-  ZmqContext();
+  explicit ZmqContext(int io_threads = 1);
   ~ZmqContext();
   ZmqContext(const ZmqContext&) = delete;
   ZmqContext& operator=(const ZmqContext&) = delete;
@@ -89,6 +93,9 @@ class ZmqSocket {
   };
   /// A change in one of the socket's connections. If the peer has an incompatible socket type or
   /// speaks another protocol, kDisconnected follows kConnected without a handshake event.
+  ///
+  /// With several I/O threads, kConnected can arrive after the connection's other events, and after
+  /// its messages. kDisconnected always arrives before the descriptor is reused.
   struct Event {
     enum class Type {
       kConnected,

@@ -38,5 +38,23 @@ TEST_F(Cgroup, Version1WorksWithThePathOfTheHost) {
   EXPECT_EQ(limit(), 4096u);
 }
 
+TEST_F(Cgroup, Version2UsesTheLowestCpuQuotaOfAllAncestors) {
+  put("proc/self/cgroup", "0::/pod/node\n");
+  put("sys/fs/cgroup/pod/node/cpu.max", "max 100000\n");
+  EXPECT_EQ(cgroup_cpu_limit(root_.path()), std::nullopt);
+  put("sys/fs/cgroup/pod/cpu.max", "250000 100000\n");
+  put("sys/fs/cgroup/cpu.max", "200000 50000\n");
+  EXPECT_EQ(cgroup_cpu_limit(root_.path()), 2.5);
+}
+
+TEST_F(Cgroup, Version1FindsTheCpuQuotaAmongSeveralControllers) {
+  put("proc/self/cgroup", "5:cpuset:/other\n4:cpu,cpuacct:/docker/abc\n");
+  put("sys/fs/cgroup/cpu/cpu.cfs_period_us", "100000\n");
+  put("sys/fs/cgroup/cpu/cpu.cfs_quota_us", "-1\n");
+  EXPECT_EQ(cgroup_cpu_limit(root_.path()), std::nullopt);
+  put("sys/fs/cgroup/cpu/cpu.cfs_quota_us", "300000\n");
+  EXPECT_EQ(cgroup_cpu_limit(root_.path()), 3.0);
+}
+
 }  // namespace
 }  // namespace segue

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <future>
+#include <set>
 
 #include "common/zmq/outgoing_connection.h"
 #include "tests/fakes/capture_logger.h"
@@ -12,7 +13,8 @@
 namespace segue {
 namespace {
 
-class ListenerTest : public testing::Test {
+/// The parameter is the number of I/O threads.
+class ListenerTest : public testing::TestWithParam<int> {
  protected:
   std::string listen(const CurveKeys& keys = {}) {
     EXPECT_TRUE(listener_.bind("tcp://127.0.0.1:*", keys).is_ok());
@@ -47,14 +49,16 @@ class ListenerTest : public testing::Test {
     return arrived;
   }
 
-  ZmqContext context_;
+  ZmqContext context_{GetParam()};
   Poller poller_;
   SystemClock clock_;
   CaptureLogger log_;
   Listener listener_{context_, poller_, {.max_unread_bytes = 4 << 20}, clock_, log_.logger()};
 };
 
-TEST_F(ListenerTest, ReportsADisconnectAfterTheLastMessage) {
+INSTANTIATE_TEST_SUITE_P(IoThreads, ListenerTest, testing::Values(1, 4));
+
+TEST_P(ListenerTest, ReportsADisconnectAfterTheLastMessage) {
   ZmtpClient client(listen());
   const std::string peer = log_in(client);
   for (int i = 0; i < 1000; ++i) ASSERT_TRUE(client.send_message({std::to_string(i)}));
@@ -66,7 +70,7 @@ TEST_F(ListenerTest, ReportsADisconnectAfterTheLastMessage) {
   EXPECT_FALSE(listener_.send(peer, "too late"));
 }
 
-TEST_F(ListenerTest, ReusedRoutingIdGetsNothingMeantForItsPreviousOwner) {
+TEST_P(ListenerTest, ReusedRoutingIdGetsNothingMeantForItsPreviousOwner) {
   const std::string endpoint = listen();
   ZmtpClient victim(endpoint);
   const std::string victim_peer = log_in(victim, "same");
@@ -86,7 +90,50 @@ TEST_F(ListenerTest, ReusedRoutingIdGetsNothingMeantForItsPreviousOwner) {
   EXPECT_EQ(attacker.next().close().text(), "public");
 }
 
-TEST_F(ListenerTest, CountsTheBytesOfAnUnfinishedMessage) {
+// A connection that the listener wrongly believes to be open gets a login timeout. Closing it could
+// hit an unrelated socket that has reused its descriptor.
+TEST_P(ListenerTest, ForgetsConnectionsThatEndAtOnce) {
+  const std::string endpoint = listen();
+  for (int round = 0; round < 100; ++round) {
+    for (int i = 0; i < 10; ++i) ZmtpClient(endpoint).disconnect();
+    ZmtpClient client(endpoint);
+    listener_.close(log_in(client));
+    ASSERT_TRUE(eventually([&] {
+      WireMessage message;
+      return !listener_.receive(message) && listener_.connection_count() == 0;
+    }));
+    ASSERT_FALSE(log_.contains("connection_closed"));
+  }
+}
+
+TEST_P(ListenerTest, TellsClientsApartThatReuseDescriptors) {
+  constexpr std::size_t kThreads = 8;
+  constexpr std::size_t kClientsPerThread = 20;
+  const std::string endpoint = listen();
+  std::vector<std::future<void>> threads;
+  for (std::size_t i = 0; i < kThreads; ++i) {
+    threads.push_back(std::async(std::launch::async, [&] {
+      for (std::size_t number = 0; number < kClientsPerThread; ++number) {
+        ZmtpClient(endpoint).disconnect();
+        ZmtpClient client(endpoint);
+        EXPECT_TRUE(client.greet() && client.send_message({"hello"}) && client.wait_ended());
+      }
+    }));
+  }
+  std::set<std::string> peers;
+  for (std::size_t ended = 0; ended < kThreads * kClientsPerThread;) {
+    const WireMessage message = next();
+    ASSERT_FALSE(HasFailure());
+    if (message.disconnected) {
+      ++ended;
+      continue;
+    }
+    EXPECT_TRUE(peers.insert(message.peer).second) << "two clients have the same id";
+    listener_.close(message.peer);
+  }
+}
+
+TEST_P(ListenerTest, CountsTheBytesOfAnUnfinishedMessage) {
   ZmtpClient client(listen());
   const std::string peer = log_in(client);
   const std::uint64_t before = listener_.received_bytes(peer);
@@ -94,7 +141,7 @@ TEST_F(ListenerTest, CountsTheBytesOfAnUnfinishedMessage) {
   EXPECT_TRUE(eventually([&] { return listener_.received_bytes(peer) == before + 100; }));
 }
 
-TEST_F(ListenerTest, LimitsRepliesQueuedForASlowPeer) {
+TEST_P(ListenerTest, LimitsRepliesQueuedForASlowPeer) {
   using Bound = ZmqSocket::Bound;
   ZmtpClient client(listen(), 1, 64 << 10);
   const std::string peer = log_in(client);
@@ -111,14 +158,14 @@ TEST_F(ListenerTest, LimitsRepliesQueuedForASlowPeer) {
   EXPECT_TRUE(listener_.send(peer, header, {}, false, Bound::kReading));
 }
 
-TEST_F(ListenerTest, QueuesManySmallDeliveriesForASlowPeer) {
+TEST_P(ListenerTest, QueuesManySmallDeliveriesForASlowPeer) {
   ZmtpClient client(listen(), 1, 64 << 10);
   const std::string peer = log_in(client);
   ASSERT_TRUE(listener_.send(peer, std::string(32 << 20, 'x')));  // fills the kernel's buffers
   for (int i = 0; i < 20'000; ++i) ASSERT_TRUE(listener_.send(peer, "small"));
 }
 
-TEST_F(ListenerTest, CloseEndsTheConnectionAndDiscardsItsInput) {
+TEST_P(ListenerTest, CloseEndsTheConnectionAndDiscardsItsInput) {
   ZmtpClient client(listen());
   const std::string peer = log_in(client);
   ASSERT_TRUE(client.send_message({"unread"}));
@@ -127,7 +174,7 @@ TEST_F(ListenerTest, CloseEndsTheConnectionAndDiscardsItsInput) {
   EXPECT_TRUE(client.wait_ended());
 }
 
-TEST_F(ListenerTest, AdmitsOnlyListedKeys) {
+TEST_P(ListenerTest, AdmitsOnlyListedKeys) {
   const std::string member = generate_secret_key();
   const std::string outsider = generate_secret_key();
   const std::string encrypted = listen({member, {public_key_of(member)}});
