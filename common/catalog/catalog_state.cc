@@ -264,10 +264,12 @@ void CatalogState::store(const v1::CatalogChange& change) {
       catalog_id_ = change.cluster_created().catalog_id();
       placements_.resize(
           std::min<std::uint32_t>(change.cluster_created().shard_count(), kMaxShards));
+      exclusive_queue_shards_.clear();
       break;
     case v1::CatalogChange::kShardAssigned:
       if (change.shard_assigned().shard() < placements_.size()) {
         placements_[change.shard_assigned().shard()] = change.shard_assigned();
+        exclusive_queue_shards_.clear();
       }
       break;
     case v1::CatalogChange::kNodeSet:
@@ -501,6 +503,17 @@ PackedEntries CatalogState::snapshot(int changes_each) const {
 const v1::ShardPlacement& CatalogState::placement(ShardId shard) const {
   return shard.value < placements_.size() ? placements_[shard.value]
                                           : v1::ShardPlacement::default_instance();
+}
+
+const std::vector<ShardId>& CatalogState::exclusive_queue_shards() const {
+  if (!exclusive_queue_shards_.empty()) return exclusive_queue_shards_;
+  std::set<std::string_view> homes;
+  for (std::uint16_t shard = 0; shard < placements_.size(); ++shard) {
+    if (homes.insert(home_node(placements_[shard])).second) {
+      exclusive_queue_shards_.push_back(ShardId(shard));
+    }
+  }
+  return exclusive_queue_shards_;
 }
 
 const v1::NodeMember* CatalogState::find_member(const std::string& node) const {

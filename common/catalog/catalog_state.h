@@ -39,6 +39,12 @@ struct CatalogPosition {
   }
 };
 
+/// Returns the node that has a shard if no move is pending. This ignores failovers, because the
+/// leadership returns to the shard's home by itself.
+inline const std::string& home_node(const v1::ShardPlacement& record) {
+  return record.home().empty() ? record.node() : record.home();
+}
+
 /// The objects of one virtual host, without its built-in exchanges.
 struct VhostObjects {
   std::size_t queues = 0;
@@ -103,6 +109,10 @@ class CatalogState {
   const v1::ShardPlacement& placement(ShardId shard) const;
   /// Returns all placement records, indexed by shard.
   const std::vector<v1::ShardPlacement>& placements() const { return placements_; }
+  /// Returns the shards that get new exclusive queues: the one with the lowest number at each home.
+  /// A message for many queues is logged and replicated once for each of their shards, so sharing a
+  /// few shards makes a broadcast cheaper. The result is in ascending order.
+  const std::vector<ShardId>& exclusive_queue_shards() const;
   /// Returns the nodes by id, including removed ones. Empty until the cluster is created.
   const std::map<std::string, v1::NodeMember>& members() const { return members_; }
   /// Returns the node, even if it was removed, or null. Valid until the next change.
@@ -236,6 +246,7 @@ class CatalogState {
   std::uint64_t catalog_id_ = 0;
   CatalogEpochs epochs_;
   std::vector<v1::ShardPlacement> placements_;
+  mutable std::vector<ShardId> exclusive_queue_shards_;  // a cache; empty when it is outdated
   std::map<std::string, v1::NodeMember> members_;
   v1::RouterMembers routers_;
   std::set<std::string> awaited_nodes_;

@@ -252,6 +252,15 @@ void define_internal_queue(v1::QueueDefinition& queue) {
   arguments[std::string(kKeySource.name)].set_string_value("routing-key");
 }
 
+ShardId shard_for_new_queue(const CatalogState& state, const v1::QueueDefinition& queue) {
+  const auto hash_onto = [&queue](std::size_t count) {
+    return shard_of(queue.vhost(), queue.name(), static_cast<std::uint16_t>(count));
+  };
+  if (!queue.exclusive()) return hash_onto(state.shard_count());
+  const std::vector<ShardId>& shards = state.exclusive_queue_shards();
+  return shards[hash_onto(shards.size()).value];
+}
+
 /// Updates the arguments of `decision.queue`, unless they are the same.
 void replace_arguments(Arguments arguments, CatalogDecision& decision) {
   if (canonical_arguments(decision.queue.arguments()) == canonical_arguments(arguments)) return;
@@ -448,9 +457,7 @@ Status CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQ
                   fmt::format("the cluster has used up its {} queue numbers", kQueueIdLimit));
   }
   wanted.set_id(state.next_queue_id());
-  wanted.set_shard(
-      shard_of(wanted.vhost(), wanted.name(), static_cast<std::uint16_t>(state.shard_count()))
-          .value);
+  wanted.set_shard(shard_for_new_queue(state, wanted).value);
   wanted.set_default_delivery_limit(is_quorum(wanted));
   wanted.clear_owner();
   wanted.clear_partitions();

@@ -15,8 +15,10 @@ constexpr std::uint64_t kMaxExchangeCost = 4;
 }  // namespace
 
 MovePlanner::MovePlanner(std::vector<Shard> shards,
-                         const std::map<std::string, std::uint64_t>& available_bytes)
+                         const std::map<std::string, std::uint64_t>& available_bytes,
+                         const std::vector<ShardId>& exclusive_queue_shards)
     : shards_(std::move(shards)) {
+  for (const ShardId shard : exclusive_queue_shards) exclusive_queue_shards_.insert(shard.value);
   for (const auto& [node, bytes] : available_bytes) loads_[node].available_bytes = bytes;
   for (std::uint32_t shard = 0; shard < shards_.size(); ++shard) add_load(shard);
 }
@@ -78,21 +80,31 @@ void MovePlanner::balance() {
   balance_bytes();
 }
 
+std::vector<std::uint32_t> MovePlanner::movable_shards(const Load& load) const {
+  std::vector<std::uint32_t> ordinary;
+  std::vector<std::uint32_t> with_exclusive_queues;
+  for (const auto& [bytes, shard] : load.shards) {
+    (exclusive_queue_shards_.contains(shard) ? with_exclusive_queues : ordinary).push_back(shard);
+  }
+  return ordinary.empty() ? with_exclusive_queues : ordinary;
+}
+
 void MovePlanner::balance_counts() {
   const auto rank = [](const Entry& node) { return node.second.rank(); };
   while (true) {
     const Load& fullest = std::ranges::max_element(loads_, {}, rank)->second;
     if (fullest.shards.empty()) return;
-    const std::uint32_t smallest = fullest.shards.begin()->second;
+    const std::vector<std::uint32_t> movable = movable_shards(fullest);
+    const std::uint32_t smallest = movable.front();
     // The shard always fits on its current destination, so there is a result.
     const Entry& target = *emptiest_for(smallest);
     if (target.second.shards.size() + 1 >= fullest.shards.size()) return;
     // Prefer a shard of which the target has a replica. That move copies nothing, and leaves the
     // numbers of replicas as even as they are.
-    const auto replicated = std::ranges::find_if(fullest.shards, [&](const auto& shard) {
-      return shards_[shard.second].replicas.contains(target.first);
+    const auto replicated = std::ranges::find_if(movable, [&](std::uint32_t shard) {
+      return shards_[shard].replicas.contains(target.first);
     });
-    assign(replicated != fullest.shards.end() ? replicated->second : smallest, target.first);
+    assign(replicated != movable.end() ? *replicated : smallest, target.first);
   }
 }
 
@@ -113,7 +125,8 @@ void MovePlanner::balance_bytes() {
 
 bool MovePlanner::exchange(const Entry& heavy, const Entry& light, std::uint64_t excess) {
   if (light.second.shards.empty()) return false;
-  const auto [small_bytes, small] = *light.second.shards.begin();
+  const std::uint32_t small = movable_shards(light.second).front();
+  const std::uint64_t small_bytes = shards_[small].bytes;
   if (!fits(small, heavy.first)) return false;
   const std::uint64_t gap = heavy.second.bytes - light.second.bytes;
   std::optional<std::uint32_t> best;

@@ -7,6 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/ids.h"
+
 namespace segue {
 
 /// Chooses a destination node for each shard, so that little data has to move. The result depends
@@ -29,9 +31,11 @@ class MovePlanner {
   };
 
   /// `shards` is indexed by shard number. `available_bytes` lists the nodes that may receive
-  /// shards, with their free space.
+  /// shards, with their free space. balance() prefers to leave the `exclusive_queue_shards` where
+  /// they are, so that the exclusive queues stay spread over the nodes.
   MovePlanner(std::vector<Shard> shards,
-              const std::map<std::string, std::uint64_t>& available_bytes);
+              const std::map<std::string, std::uint64_t>& available_bytes,
+              const std::vector<ShardId>& exclusive_queue_shards = {});
 
   const std::vector<Shard>& shards() const { return shards_; }
   /// Returns the space that remains on `node` after the planned moves to it. Outgoing moves free no
@@ -63,6 +67,8 @@ class MovePlanner {
   void remove_load(std::uint32_t shard);
   /// Returns the node with the fewest shards among those with space for `shard`, or null.
   const Entry* emptiest_for(std::uint32_t shard) const;
+  /// Returns the shards that `load` should give away first, smallest first.
+  std::vector<std::uint32_t> movable_shards(const Load& load) const;
   void balance_counts();
   void balance_bytes();
   /// Exchanges a shard of `heavy` for the smallest shard of `light`, to shed `excess` bytes.
@@ -70,6 +76,7 @@ class MovePlanner {
   bool exchange(const Entry& heavy, const Entry& light, std::uint64_t excess);
 
   std::vector<Shard> shards_;
+  std::set<std::uint32_t> exclusive_queue_shards_;
   std::map<std::string, Load> loads_;
 };
 

@@ -44,12 +44,6 @@ bool is_valid_succession(const v1::ShardPlacement& current, const v1::ShardPlace
          wanted.copy() != 0 && wanted.epoch() == current.epoch() + 1;
 }
 
-/// Returns the node that has the shard if no move is pending. Plans ignore failovers, because the
-/// leadership returns to the shard's home by itself.
-const std::string& home_of(const v1::ShardPlacement& record) {
-  return record.home().empty() ? record.node() : record.home();
-}
-
 using Placements = std::vector<v1::ShardPlacement>;
 
 /// Returns the placement records, including those of the shards that `operation` adds. Each new
@@ -69,7 +63,7 @@ Result<Placements> placements_after(const CatalogState& state, const MemberMap& 
   std::map<std::string, std::uint32_t> loads;
   for (const auto& [node, reports] : operation.reports()) {
     if (!check_accepts_shards(members, node)) continue;
-    loads[node] = static_cast<std::uint32_t>(std::ranges::count(placements, node, home_of));
+    loads[node] = static_cast<std::uint32_t>(std::ranges::count(placements, node, home_node));
   }
   if (loads.empty()) return Status(Code::kShardUnavailable, kNoReceivers);
   const v1::ShardPlacement& catalog_shard = state.placement(kCatalogShard);
@@ -93,7 +87,7 @@ std::vector<MovePlanner::Shard> shards_to_plan(const Placements& placements,
                                                const v1::ChangeClusterOp& operation) {
   std::vector<MovePlanner::Shard> shards;
   for (const v1::ShardPlacement& record : placements) {
-    const std::string& home = home_of(record);
+    const std::string& home = home_node(record);
     shards.push_back({home, record.has_move() ? record.move().target() : home});
     for (const v1::ReplicaSet::Replica& replica : record.replica_set().replicas()) {
       shards.back().replicas.insert(replica.node());
@@ -134,7 +128,8 @@ class PlacementChange {
         operation_(operation),
         change_(operation.change()),
         receivers_(receiving_nodes(members, operation)),
-        planner_(shards_to_plan(placements, operation), receivers_) {}
+        planner_(shards_to_plan(placements, operation), receivers_,
+                 state.exclusive_queue_shards()) {}
 
   Status plan() {
     SEGUE_RETURN_IF_ERROR(cancel_moves());
@@ -219,10 +214,10 @@ class PlacementChange {
   Status cancel_moves() {
     for (const std::uint32_t shard : change_.cancel_move()) {
       SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, shard));
-      planner_.assign(shard, home_of(state_.placements()[shard]));
+      planner_.assign(shard, home_node(state_.placements()[shard]));
     }
     for (const v1::ShardPlacement& record : state_.placements()) {
-      const std::string& home = home_of(record);
+      const std::string& home = home_node(record);
       if (drains(state_.members(), home) && !drains(members_, home)) {
         planner_.assign(record.shard(), home);
       }

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <map>
+#include <set>
 
 #include "common/rules/catalog_checks.h"
 #include "tests/common/catalog/catalog_fixture.h"
@@ -54,6 +55,49 @@ TEST_F(CatalogRulesTest, DeclaresAQueueWithIdAndShard) {
   EXPECT_LT(first.queue.shard(), 8u);
   EXPECT_EQ(run(declare_queue("q2")).queue.id(), 2u);
   EXPECT_EQ(state_.find_queue("/", "q")->id(), 1u);
+}
+
+class QueuePlacementTest : public CatalogRulesTest {
+ protected:
+  QueuePlacementTest() {
+    for (std::uint32_t shard = 0; shard < 8; ++shard) place(shard, shard < 3 ? "a" : "b");
+  }
+
+  void place(std::uint32_t shard, const std::string& home, const std::string& leader = "") {
+    v1::CatalogEntry entry;
+    entry.set_index(state_.index().value + 1);
+    v1::ShardPlacement& record = *entry.add_changes()->mutable_shard_assigned();
+    record.set_shard(shard);
+    record.set_home(home);
+    record.set_node(leader.empty() ? home : leader);
+    state_.apply(entry);
+  }
+  /// Declares and deletes 90 queues, and returns the shards that they had.
+  std::set<std::uint32_t> shards_of_new_queues(bool exclusive) {
+    std::set<std::uint32_t> shards;
+    for (int i = 0; i < 90; ++i) {
+      v1::CatalogOperation operation = declare_queue("q" + std::to_string(i));
+      operation.mutable_declare_queue()->mutable_queue()->set_exclusive(exclusive);
+      const v1::QueueDefinition queue = run(operation).queue;
+      shards.insert(queue.shard());
+      run(delete_queue(queue.name()));
+    }
+    return shards;
+  }
+};
+
+TEST_F(QueuePlacementTest, ExclusiveQueuesShareOneShardOfEachNode) {
+  EXPECT_EQ(shards_of_new_queues(/*exclusive=*/true), (std::set<std::uint32_t>{0, 3}));
+  EXPECT_EQ(shards_of_new_queues(/*exclusive=*/false).size(), 8u);
+}
+
+TEST_F(QueuePlacementTest, ExclusiveQueuesFollowMovesButNotFailovers) {
+  place(3, "b", /*leader=*/"a");
+  EXPECT_EQ(shards_of_new_queues(true), (std::set<std::uint32_t>{0, 3}));
+  place(6, "c");
+  EXPECT_EQ(shards_of_new_queues(true), (std::set<std::uint32_t>{0, 3, 6}));
+  for (std::uint32_t shard = 0; shard < 3; ++shard) place(shard, "c");
+  EXPECT_EQ(shards_of_new_queues(true), (std::set<std::uint32_t>{0, 3}));
 }
 
 TEST_F(CatalogRulesTest, IdenticalRedeclareSucceeds) {

@@ -99,6 +99,11 @@ TEST_F(PlacementRulesTest, CountsQueuedMovesAsUsedSpace) {
   expect_refusal("move {shard: 3 target: 'n2'}", "no space");
 }
 
+TEST_F(PlacementRulesTest, ANewNodeDoesNotTakeTheShardsOfTheExclusiveQueues) {
+  ASSERT_TRUE(change("add {id: 'n4' endpoint: 'ipc://n4'} rebalance: true"));
+  EXPECT_EQ(targets(), "---4--");
+}
+
 TEST_F(PlacementRulesTest, PlansNoMovesForANodeThatIsDown) {
   operation_.mutable_reports()->erase("n2");
   for (const char* text : {"drain: 'n2'", "rebalance: true", "move {shard: 0 target: 'n2'}",
