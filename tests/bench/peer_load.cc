@@ -26,12 +26,14 @@ MODE    both     publish and consume
         drain    consume `messages` that an earlier run has kept
         clean    delete the queues that a failed run left behind
         Only for classic and quorum, with a write for each publish and each ack:
-        requests  `connections` callers that each wait for their direct reply
-        tasks     `connections` publishers with confirms, and one worker
-        notices   the same with transient messages, and without confirms or acks
-        workers   `connections` workers on a backlog of `messages`
-        gets      the same with basic.get
-        connects  `connections` clients that open a connection for each message
+        requests        `connections` callers that each wait for their direct reply
+        queued-replies  the same with an exclusive reply queue for each caller
+        tasks           `connections` publishers with confirms, and one worker
+        notices         the same with transient messages, and without confirms or acks
+        broadcasts      transient messages to `connections` exclusive queues; counts deliveries
+        workers         `connections` workers on a backlog of `messages`
+        gets            the same with basic.get
+        connects        `connections` clients that open a connection for each message
 
 seconds=2      length of the run
 size=1024      bytes in a message body

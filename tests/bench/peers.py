@@ -52,6 +52,10 @@ WORKLOADS = {
     **{name: Workload(*details, skips=("segue", "nats", "redis")) for name, details in {
         "rpc-1": ("request and reply, 1 caller", "requests", "prefetch=10"),
         "rpc-50": ("request and reply, 50 callers", "requests", "prefetch=10 connections=50"),
+        "rpc-own-queue": ("request and reply through an exclusive queue", "queued-replies", "prefetch=10"),
+        "broadcast-20": ("deliveries of a broadcast to 20 exclusive queues", "broadcasts", "connections=20"),
+        "broadcast-20-large": ("deliveries of a broadcast to 20 exclusive queues, 64 KiB", "broadcasts",
+                               "connections=20 size=65536"),
         "work-queue": ("work queue, each message acked alone", "tasks", "window=200 prefetch=200"),
         "fire-and-forget": ("publishing without confirms", "notices", ""),
         "confirm-each-1": ("1 publisher that waits for each confirm", "tasks", "window=1 prefetch=200"),
@@ -167,8 +171,12 @@ BROKERS = {
     "replicated-native": Broker("Segue, three replicas, native", partial(run_segue, replicas=3),
                                 "over ZeroMQ, with encrypted links in the cluster: all three replicas sync before each "
                                 "confirm", adapter="segue"),
+    "classic3": Broker("RabbitMQ cluster, classic", run_rabbitmq_cluster,
+                       "the default queues of a cluster of three: one copy, and no sync before a confirm",
+                       adapter="classic"),
     "quorum3": Broker("RabbitMQ, three replicas", run_rabbitmq_cluster,
-                      "quorum queues, with unencrypted links: two of three members sync before each confirm",
+                      "quorum queues, with unencrypted links: two of three members sync before each confirm; "
+                      "exclusive queues have one copy",
                       adapter="quorum"),
     "nats": Broker("NATS JetStream", run_nats, "file storage, defaults: does not sync before a confirm"),
     "redis": Broker("Redis streams", run_redis, "`appendfsync always`: syncs before each reply"),
@@ -281,7 +289,7 @@ def parse_options():
         parser.error("--rounds and --seconds must be positive")
     if not options.driver.exists():
         parser.error(f"{options.driver} does not exist; ./dev bench --peers builds it")
-    if {"classic", "quorum", "quorum3"} & set(options.brokers) and not options.rabbitmq_server.exists():
+    if {"classic", "quorum", "classic3", "quorum3"} & set(options.brokers) and not options.rabbitmq_server.exists():
         parser.error(f"{options.rabbitmq_server} does not exist; tests/bench/README.md shows how to install RabbitMQ")
     return options
 

@@ -11,10 +11,15 @@
 namespace segue::bench::peers {
 namespace {
 
-constexpr std::string_view kReplyQueue = "amq.rabbitmq.reply-to";
+constexpr std::string_view kDirectReplyTo = "amq.rabbitmq.reply-to";
+/// The routing key of broadcasts, on the exchange kBroadcastExchange.
+constexpr std::string_view kBroadcastKey = "bench";
+constexpr std::string_view kBroadcastExchange = "amq.direct";
 constexpr std::chrono::milliseconds kWarmUp{500};
 /// Publishers pause while the consumer is this far behind.
 constexpr std::uint64_t kMaxLead = 10'000;
+/// A broadcast also pauses while this much is undelivered, summed over the subscribers.
+constexpr std::uint64_t kMaxBroadcastLeadBytes = 25 << 20;
 constexpr std::size_t kMaxResponders = 4;
 constexpr std::size_t kBulkMessageBytes = 16 << 10;
 constexpr std::size_t kBulkWindow = 500;
@@ -36,6 +41,14 @@ class Application : public AmqpConnection {
     check_reply("confirm.select");
   }
 
+  /// Returns the name of a new exclusive queue.
+  std::string declare_temporary_queue() {
+    const auto* reply = amqp_queue_declare(get(), kAmqpChannel, amqp_empty_bytes, /*passive=*/0,
+                                           /*durable=*/0, /*exclusive=*/1, 0, amqp_empty_table);
+    check_reply("queue.declare");
+    return {static_cast<const char*>(reply->queue.bytes), reply->queue.len};
+  }
+
   /// Subscribes with a prefetch limit, or without acks if `prefetch` is 0.
   void consume(std::string_view queue, std::size_t prefetch) {
     amqp_basic_qos(get(), kAmqpChannel, 0, static_cast<std::uint16_t>(prefetch), /*global=*/0);
@@ -45,8 +58,8 @@ class Application : public AmqpConnection {
     check_reply("basic.consume");
   }
 
-  void publish(std::string_view queue, std::string_view body, amqp_delivery_mode_enum mode,
-               std::string_view reply_to = {}) {
+  void publish(std::string_view key, std::string_view body, amqp_delivery_mode_enum mode,
+               std::string_view reply_to = {}, std::string_view exchange = {}) {
     const std::string id = message_id(++published_);
     amqp_basic_properties_t properties{};
     properties._flags = AMQP_BASIC_DELIVERY_MODE_FLAG | AMQP_BASIC_MESSAGE_ID_FLAG |
@@ -54,7 +67,7 @@ class Application : public AmqpConnection {
     properties.delivery_mode = static_cast<std::uint8_t>(mode);
     properties.message_id = amqp_view(id);
     properties.reply_to = amqp_view(reply_to);
-    check_amqp(amqp_basic_publish(get(), kAmqpChannel, amqp_empty_bytes, amqp_view(queue), 0, 0,
+    check_amqp(amqp_basic_publish(get(), kAmqpChannel, amqp_view(exchange), amqp_view(key), 0, 0,
                                   &properties, amqp_view(body)),
                "publish");
   }
@@ -141,9 +154,14 @@ Measurement ApplicationRun::measure(const std::string& pattern) {
 
 void ApplicationRun::start(const std::string& pattern) {
   const std::size_t count = workload_.connections;
-  if (pattern == "requests") {
+  if (pattern == "requests" || pattern == "queued-replies") {
+    const bool has_reply_queue = pattern == "queued-replies";
     start_threads(std::min(count, kMaxResponders), [this] { answer(); });
-    start_threads(count, [this] { call(); });
+    start_threads(count, [this, has_reply_queue] { call(has_reply_queue); });
+  } else if (pattern == "broadcasts") {
+    start_threads(count, [this] { subscribe(); });
+    subscribed_.wait();
+    start_threads(1, [this] { broadcast(); });
   } else if (pattern == "tasks") {
     start_threads(1, [this] { work(); });
     start_threads(count, [this] {
@@ -168,11 +186,13 @@ void ApplicationRun::start_threads(std::size_t count, std::function<void()> body
   for (std::size_t i = 0; i < count; ++i) threads_.emplace_back(body);
 }
 
-void ApplicationRun::call() {
+void ApplicationRun::call(bool has_reply_queue) {
   Application caller(workload_);
-  caller.consume(kReplyQueue, 0);
+  const std::string reply_to =
+      has_reply_queue ? caller.declare_temporary_queue() : std::string(kDirectReplyTo);
+  caller.consume(reply_to, 0);
   while (true) {
-    caller.publish(queue_name(0), body_, AMQP_DELIVERY_NONPERSISTENT, kReplyQueue);
+    caller.publish(queue_name(0), body_, AMQP_DELIVERY_NONPERSISTENT, reply_to);
     if (!caller.next(stopping_)) return;
     ++completed_;
   }
@@ -244,6 +264,30 @@ void ApplicationRun::listen() {
   Application listener(workload_);
   listener.consume(queue_name(0), 0);
   while (listener.next(stopping_)) ++completed_;
+}
+
+void ApplicationRun::broadcast() {
+  Application publisher(workload_);
+  const std::uint64_t max_lead = std::min(kMaxLead, kMaxBroadcastLeadBytes / workload_.size);
+  while (!stopping_) {
+    if (published_ > completed_ + max_lead) {
+      std::this_thread::sleep_for(std::chrono::microseconds(500));
+      continue;
+    }
+    published_ += workload_.connections;
+    publisher.publish(kBroadcastKey, body_, AMQP_DELIVERY_NONPERSISTENT, {}, kBroadcastExchange);
+  }
+}
+
+void ApplicationRun::subscribe() {
+  Application subscriber(workload_);
+  const std::string queue = subscriber.declare_temporary_queue();
+  amqp_queue_bind(subscriber.get(), kAmqpChannel, amqp_view(queue), amqp_view(kBroadcastExchange),
+                  amqp_view(kBroadcastKey), amqp_empty_table);
+  subscriber.check_reply("queue.bind");
+  subscriber.consume(queue, 0);
+  subscribed_.count_down();
+  while (subscriber.next(stopping_)) ++completed_;
 }
 
 void ApplicationRun::get() {

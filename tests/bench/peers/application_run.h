@@ -4,6 +4,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <latch>
 #include <string>
 #include <thread>
 #include <vector>
@@ -32,13 +33,15 @@ class ApplicationRun {
   void start_threads(std::size_t count, std::function<void()> body);
 
   // Each of these is the body of one thread.
-  void call();
+  void call(bool has_reply_queue);
   void answer();
   void publish();
   void publish_steadily();
   void work();
   void notify();
   void listen();
+  void broadcast();
+  void subscribe();
   void get();
   void reconnect();
   void publish_bulk();
@@ -54,6 +57,7 @@ class ApplicationRun {
   std::atomic<std::uint64_t> published_ = 0;
   std::atomic<std::uint64_t> completed_ = 0;
   std::atomic<std::uint64_t> bulk_confirmed_ = 0;
+  std::latch subscribed_{static_cast<std::ptrdiff_t>(workload_.connections)};
   std::vector<double> latencies_ms_;  // owned by the thread of publish_steadily() until it ends
   std::vector<std::thread> threads_;
 };
