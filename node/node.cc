@@ -36,6 +36,9 @@ constexpr std::uint64_t kHeldCheckpoints = 3;
 
 // A crash within this time of an ack redelivers the message.
 constexpr std::chrono::milliseconds kAckDelay{10};
+// With replicas, the delay must outlast the gap between two messages even on a slow disk, or the
+// next message would wait for the ack's sync. The router can add another 10 ms.
+constexpr std::chrono::milliseconds kReplicatedAckDelay{80};
 
 MemoryDataCenter::Options memory_options(const ClusterConfig& config, const NodeConfig& self,
                                          std::uint64_t incarnation, const Clock& clock) {
@@ -44,6 +47,7 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   options.first_dead_number = first_dead_number_at(clock.wall_ms());
   options.memory_limit = self.memory_limit;
   options.ack_delay = kAckDelay;
+  options.replicated_ack_delay = kReplicatedAckDelay;
   options.free_disk_limit = config.storage.free_disk_limit;
   options.backup_bytes_per_second = config.gc.bytes_per_second;
   if (!config.storage.backup_directory.empty()) {

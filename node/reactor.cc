@@ -74,6 +74,8 @@ bool Reactor::run_iteration() {
 }
 
 bool Reactor::propose_and_deliver() {
+  // The replicator sends new entries at once. Acks in a later frame would cost another sync.
+  if (parts_.replicator.is_active()) parts_.memory.log_settlements();
   if (!draining_) parts_.replicator.step();
   if (!draining_) parts_.placement.step();
   parts_.catalog.propose(now_);

@@ -37,8 +37,12 @@ struct ShardContext {
   std::uint64_t first_dead_number = 1;
   /// How long a few acks that nobody awaits may wait to share a write with other commands.
   Duration ack_delay{};
+  /// Replaces `ack_delay` in a replicated shard, where a write costs a sync on every replica.
+  Duration replicated_ack_delay{};
   /// The setting mqtt.qos0_queue_bytes.
   std::uint64_t qos0_queue_bytes = UINT64_MAX;
+  /// Increases before the proposed commands are written or sent to the followers.
+  std::uint64_t write_number = 1;
 };
 
 }  // namespace segue::node

@@ -49,6 +49,7 @@ Status ShardLeader::propose(ShardCommand& command, bool sync, bool write_behind)
     }
   }
   pending_.push_back({index, std::move(command), {}});
+  last_write_number_ = context_.write_number;
   return {};
 }
 

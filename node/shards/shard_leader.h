@@ -57,6 +57,9 @@ class ShardLeader {
     return pending_.empty() ? state_.applied() : pending_.back().index;
   }
   bool has_pending() const { return !pending_.empty(); }
+  /// Returns true if the write of the last command has not started, so that another would share it.
+  bool has_unwritten() const { return last_write_number_ == context_.write_number; }
+  bool is_replicated() const { return state_.replica().position.index > 0; }
   /// Sends `reply` once every command proposed so far has committed.
   void reply_after_commit(DeferredReply reply);
   void send(DeferredReply reply);
@@ -102,7 +105,8 @@ class ShardLeader {
   std::unique_ptr<CommandLog> log_;  // null until start()
   std::deque<Pending> pending_;      // commands waiting to commit, in log order
   std::vector<QueueId> watermark_retries_;
-  std::int64_t time_ms_ = 0;  // the time of the last proposal
+  std::int64_t time_ms_ = 0;             // the time of the last proposal
+  std::uint64_t last_write_number_ = 0;  // see ShardContext::write_number
   std::function<void(storage::ReplayedRecord)> listener_;
 };
 

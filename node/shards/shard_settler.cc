@@ -113,8 +113,8 @@ void ShardSettler::log_removal(Lane& lane, NumberRange sequences, bool is_ack) {
   if (!lane.logged()) return lane.messages.apply_settle(sequences, context_.disk);
   removals_.add(lane.messages.id(), sequences);
   waiting_acks_ += sequences.count();
-  const bool may_wait = is_ack && waiting_acks_ < kMaxWaitingAcks;
-  schedule_flush(may_wait ? context_.ack_delay : Duration::zero());
+  if (!is_ack || waiting_acks_ >= kMaxWaitingAcks) return schedule_flush();
+  schedule_flush(leader_.is_replicated() ? context_.replicated_ack_delay : context_.ack_delay);
 }
 
 void ShardSettler::index_value(Lane& lane, Sequence sequence, BatchKeys& keys,
@@ -379,15 +379,13 @@ void ShardSettler::propose_batch(SettlementBatch& batch, bool sync) {
 }
 
 Duration ShardSettler::flush_due_in() const {
-  const bool shares_write = leader_.has_pending() && leader_.last_index() > flushed_through_;
-  if (shares_write || sync_removals_ || !flush_scheduled_) return Duration::zero();
+  if (leader_.has_unwritten() || sync_removals_ || !flush_scheduled_) return Duration::zero();
   return std::max(flush_due_ - context_.clock.now, Duration::zero());
 }
 
 void ShardSettler::flush_if_due() {
   if (flush_due_in() > Duration::zero()) return context_.unflushed.push_back(this);
   flush();
-  flushed_through_ = leader_.last_index();
 }
 
 void ShardSettler::flush() {

@@ -122,7 +122,6 @@ class ShardSettler {
   bool flush_scheduled_ = false;
   TimePoint flush_due_{};
   std::uint64_t waiting_acks_ = 0;
-  LogIndex flushed_through_;  // the end of the log after the last flush()
 };
 
 }  // namespace segue::node

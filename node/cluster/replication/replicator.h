@@ -85,6 +85,8 @@ class Replicator final : public TransferOwner {
   std::optional<ReplicationStatistics> statistics() const;
   /// Returns why the replicas keep the node from being ready, or an empty string.
   std::string readiness_problem();
+  /// Returns true once this node takes part in replication.
+  bool is_active() const { return !replicas_.empty(); }
 
  private:
   /// A node that sends requests to this one.
@@ -95,7 +97,6 @@ class Replicator final : public TransferOwner {
     std::uint64_t reported_bytes = 0;
   };
 
-  bool is_active() const { return !replicas_.empty(); }
   Replica* find(std::uint32_t shard);
   void on_replies(const std::string& node, const v1::ReplicationReplies& replies);
   void tick();

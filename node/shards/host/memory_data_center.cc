@@ -82,6 +82,7 @@ struct DiskBackedParts {
                 unflushed,
                 options.first_dead_number,
                 options.ack_delay,
+                options.replicated_ack_delay,
                 options.qos0_queue_bytes},
         damage(disk, queues, shards),
         read_ahead(damage, queues, shards, memory, log),
@@ -655,6 +656,12 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   }
 }
 
+void MemoryDataCenter::log_settlements() {
+  DiskBackedParts& open = parts_->open();
+  for (ShardSettler* settler : std::exchange(open.unflushed, {})) settler->flush_if_due();
+  ++open.context.write_number;
+}
+
 void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   DiskBackedParts& open = parts_->open();
   parts_->set_time(now, wall_ms);
@@ -683,7 +690,7 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   }
   open.dead_letters.end_iteration();
   open.census.end_iteration();
-  for (ShardSettler* settler : std::exchange(open.unflushed, {})) settler->flush_if_due();
+  log_settlements();
   open.spiller.end_iteration();
   open.checkpointer.step();
   open.flusher.step();

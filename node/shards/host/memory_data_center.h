@@ -63,6 +63,7 @@ class MemoryDataCenter {
     std::uint64_t first_dead_number = 1;
     /// See ShardContext.
     Duration ack_delay{};
+    Duration replicated_ack_delay{};
     std::uint64_t qos0_queue_bytes = UINT64_MAX;
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
 
@@ -167,6 +168,8 @@ class MemoryDataCenter {
   void on_committed(ShardId shard, LogIndex up_to);
   /// Runs timeouts and periodic maintenance. Call about every 100 ms.
   void on_tick(TimePoint now, std::int64_t wall_ms);
+  /// Submits the acks and requeues that are due, or that can share a write with a new command.
+  void log_settlements();
   /// Delivers ready messages and submits this iteration's acks, requeues and delivery progress to
   /// the log. Call once per loop iteration, after handling events and before
   /// DiskDataCenter::flush().

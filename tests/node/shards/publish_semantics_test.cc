@@ -110,6 +110,21 @@ TEST_F(PublishSemantics, S02_AnAckWaitsBrieflyToShareTheWriteOfAPublish) {
   EXPECT_EQ(disk.log().size(), records + 3);
 }
 
+TEST_F(PublishSemantics, S02_AnAckDoesNotFollowAWriteThatHasAlreadyStarted) {
+  options.ack_delay = std::chrono::milliseconds(10);
+  open();
+  declare(1);
+  subscribe(1, 1);
+  publish({"a"}, {1});
+  run_until_idle();
+  publish({"b"}, {1});
+  center->end_iteration(clock.now(), clock.wall_ms());
+  const std::size_t records = disk.unflushed();
+  settle(1, 1, 1);
+  center->end_iteration(clock.now(), clock.wall_ms());
+  EXPECT_EQ(disk.unflushed(), records) << "the ack would need a sync of its own";
+}
+
 TEST_F(PublishSemantics, S02_ATransientQueueIsEmptyAfterARestart) {
   declare(1, false);
   publish({"a"}, {1});
