@@ -114,7 +114,10 @@ void ShardSettler::log_removal(Lane& lane, NumberRange sequences, bool is_ack) {
   removals_.add(lane.messages.id(), sequences);
   waiting_acks_ += sequences.count();
   if (!is_ack || waiting_acks_ >= kMaxWaitingAcks) return schedule_flush();
-  schedule_flush(leader_.is_replicated() ? context_.replicated_ack_delay : context_.ack_delay);
+  // An acked message counts against max_bytes until the ack commits. With the longer delay, a
+  // virtual host whose consumers keep up could look full.
+  const bool waits_longer = leader_.is_replicated() && !lane.messages.totals().max_bytes;
+  schedule_flush(waits_longer ? context_.replicated_ack_delay : context_.ack_delay);
 }
 
 void ShardSettler::index_value(Lane& lane, Sequence sequence, BatchKeys& keys,
@@ -431,7 +434,7 @@ void ShardSettler::schedule_flush(Duration delay) {
 
 void ShardSettler::on_tick() {
   drops_.on_tick(context_.clock.now);
-  if (has_unflushed() || !replies_.empty()) schedule_flush();
+  if (!flush_scheduled_ && (has_unflushed() || !replies_.empty())) schedule_flush();
 }
 
 }  // namespace segue::node

@@ -64,6 +64,34 @@ TEST_F(ShardLeaderTest, AppliesAndRepliesOnlyAfterCommit) {
   EXPECT_EQ(replica.output.confirms.size(), 1u);
 }
 
+class ReplicatedAckTest : public ShardLeaderTest {
+ protected:
+  ReplicatedAckTest() {
+    replica.context.ack_delay = std::chrono::milliseconds(10);
+    replica.context.replicated_ack_delay = std::chrono::milliseconds(80);
+    replica.state.replica().position.index = 1;
+    EXPECT_TRUE(enqueue(1).is_ok());
+    leader.on_committed(LogIndex{1});
+    ++replica.context.write_number;
+  }
+
+  ShardSettler settler{leader, replica.context};
+};
+
+TEST_F(ReplicatedAckTest, WaitsForTheNextEntryEvenAcrossATick) {
+  settler.remove(queue, {1, 1}, RemovalReason::kAcked);
+  settler.on_tick();
+  EXPECT_EQ(settler.flush_due_in(), replica.context.replicated_ack_delay);
+  ASSERT_TRUE(enqueue(1).is_ok());
+  EXPECT_EQ(settler.flush_due_in(), Duration::zero());
+}
+
+TEST_F(ReplicatedAckTest, WaitsOnlyBrieflyIfItFreesSpaceInAQuota) {
+  queue.messages.totals().max_bytes = 1 << 20;
+  settler.remove(queue, {1, 1}, RemovalReason::kAcked);
+  EXPECT_EQ(settler.flush_due_in(), replica.context.ack_delay);
+}
+
 TEST_F(ShardLeaderTest, FailedProposalReleasesItsSequences) {
   log->full = true;
   EXPECT_EQ(enqueue(2).code(), Code::kNoSpace);
