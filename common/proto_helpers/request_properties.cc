@@ -212,4 +212,8 @@ bool is_resendable(const v1::QueueRequest& request) {
   return resend_of(request) == Resend::kSafe;
 }
 
+bool is_for_recovery(const v1::QueueRequest& request) {
+  return request.has_report_shards() || request.has_override_placement();
+}
+
 }  // namespace segue

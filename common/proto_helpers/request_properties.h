@@ -49,4 +49,8 @@ std::optional<Resend> resend_of(const v1::QueueRequest& request);
 bool is_resendable(const v1::Request& request);
 bool is_resendable(const v1::QueueRequest& request);
 
+/// Returns true if an operator needs `request` to bring back the shard that stores the catalog. A
+/// router sends it in a frame of its own, which may overtake those that wait for the catalog.
+bool is_for_recovery(const v1::QueueRequest& request);
+
 }  // namespace segue

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/proto_helpers/request_properties.h"
+
 namespace segue::router {
 
 namespace {
@@ -121,8 +123,10 @@ TimePoint NodeOutbox::next_timer() const {
 }
 
 void NodeOutbox::queue_request(v1::QueueRequest request, CatalogIndex required_index) {
-  Frame& frame =
-      frame_for(Kind::kQueueRequests, sizeof request + request.ByteSizeLong(), required_index);
+  const bool own_frame = is_for_recovery(request);
+  const std::size_t bytes = sizeof request + request.ByteSizeLong();
+  Frame& frame = frame_for(Kind::kQueueRequests, own_frame ? kFrameBytes : bytes, required_index);
+  frame.sealed = own_frame;
   *frame.frame.mutable_queue_requests()->add_requests() = std::move(request);
 }
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/proto_helpers/arena_message.h"
+#include "common/proto_helpers/request_properties.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
 #include "common/zmq/cluster_protocol.h"
@@ -276,6 +277,8 @@ bool LinkServer::must_wait(Peer& peer, const v1::PeerFrame& frame) {
   // Handle a request for catalog updates immediately. The peer needs the reply to synchronize its
   // catalog.
   if (frame.has_catalog_follow()) return false;
+  const auto& requests = frame.queue_requests().requests();
+  if (requests.size() == 1 && is_for_recovery(requests[0])) return false;
   if (frame.catalog_index() > applied_.index.value && state_.leads_catalog()) {
     fail(
         peer,

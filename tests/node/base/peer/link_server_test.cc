@@ -362,6 +362,20 @@ TEST_F(LinkServerTest, DropsStalledRouterWithoutAffectingOthers) {
   EXPECT_FALSE(server_->has_output());
 }
 
+// After a restart of all nodes, a router can have an entry that no node knows to be committed. If
+// shard 0 then needs `segue cluster recover`, that command must not wait for the entry.
+TEST_F(LinkServerTest, RequestsForRecoveryOvertakeFramesThatWaitForTheCatalog) {
+  Router router(network_, hello(), 1);
+  bring_up(router);
+  router.link.send(publishes(1, 5), {}, clock_.now());
+  v1::PeerFrame recover;
+  recover.mutable_queue_requests()->add_requests()->mutable_override_placement();
+  router.link.send(recover, {}, clock_.now());
+  run(router);
+  ASSERT_EQ(handler_.frames.size(), 1u);
+  EXPECT_TRUE(handler_.frames[0].has_queue_requests());
+}
+
 TEST_F(LinkServerTest, FramesWaitInOrderForTheCatalog) {
   Router router(network_, hello(), 1);
   bring_up(router);
