@@ -7,10 +7,10 @@
 namespace segue::router {
 
 SettleConfirms::JoinPtr SettleConfirms::begin(SessionId session, std::uint64_t confirm_id) {
-  // Most settles want no confirmation, so nothing keeps their join, and the next can reuse it.
-  if (last_join_.use_count() != 1) last_join_ = std::make_shared<Join>();
-  *last_join_ = {.session = session, .confirm_id = confirm_id};
-  return last_join_;
+  auto join = std::make_shared<Join>();
+  join->session = session;
+  join->confirm_id = confirm_id;
+  return join;
 }
 
 std::uint64_t SettleConfirms::add(const JoinPtr& join, const ShardRoute& route,

@@ -22,13 +22,13 @@ class SettleConfirms {
     SessionId session;
     std::uint64_t confirm_id = 0;
     std::uint32_t pending = 0;
-    std::optional<v1::Error> error = {};  // the first failure, if any
+    std::optional<v1::Error> error;  // the first failure, if any
   };
   using JoinPtr = std::shared_ptr<Join>;
 
   explicit SettleConfirms(SessionTable& sessions) : sessions_(sessions) {}
 
-  JoinPtr begin(SessionId session, std::uint64_t confirm_id);
+  static JoinPtr begin(SessionId session, std::uint64_t confirm_id);
   /// Makes `join` wait for a reply over `route`. Returns the confirm_id to send.
   std::uint64_t add(const JoinPtr& join, const ShardRoute& route, ConsumerId consumer);
   /// Sends SettleOk to the client if no node reply is outstanding. Call it after the last add().
@@ -55,7 +55,6 @@ class SettleConfirms {
   void reply_if_complete(Join& join);
 
   SessionTable& sessions_;
-  JoinPtr last_join_;
   std::uint64_t next_id_ = 1;
   std::map<std::uint64_t, PendingPart> pending_;
   std::unordered_map<SessionId, std::size_t> pending_by_session_;

@@ -44,7 +44,7 @@ Consumer* SettlePath::on_settle(Session& session, const v1::Settle& settle) {
         fmt::format("more than {} settles are awaiting confirmation", kMaxSettleConfirms));
     return nullptr;
   }
-  const JoinPtr join = confirms_.begin(session.id(), settle.confirm_id());
+  const JoinPtr join = SettleConfirms::begin(session.id(), settle.confirm_id());
   Consumer* const consumer = consumers_.find(session.id(), settle.consumer());
   bool valid = false;
   if (consumer == nullptr) {
