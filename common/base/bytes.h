@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 #include <type_traits>
+#include <vector>
 
 namespace segue {
 
@@ -87,6 +88,11 @@ class SharedBytes {
   const char* data_ = nullptr;
   std::size_t size_ = 0;
 };
+
+/// Returns true if `bodies` is a single slice that is worth sharing.
+inline bool is_one_large_body(const std::vector<SharedBytes>& bodies) {
+  return bodies.size() == 1 && bodies[0].is_worth_sharing();
+}
 
 /// A view of a message body that remembers the shared buffer of a large one. Its receiver can then
 /// keep the body without a copy, while a small body costs no reference counting.

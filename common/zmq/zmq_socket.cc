@@ -82,7 +82,7 @@ zmq::message_t frame_of(const std::vector<SharedBytes>& chunks,
                         const ZmqSocket::ByteCounter& counted) {
   const std::size_t copy_below =
       counted != nullptr && *counted > kLagging ? kCopyOfLaggingBelow : kCopyBelow;
-  if (chunks.size() == 1 && (chunks[0].size() >= copy_below || chunks[0].is_worth_sharing())) {
+  if (is_one_large_body(chunks) || (chunks.size() == 1 && chunks[0].size() >= copy_below)) {
     return shared_frame(chunks[0].data(), chunks[0].size(), chunks[0].owner(), counted);
   }
   std::size_t size = 0;

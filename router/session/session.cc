@@ -41,8 +41,7 @@ SharedBytes Session::charge(const SharedBytes& bodies) {
 void Session::send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) {
   wake();
   if (ended_) return;
-  if (body == nullptr || body->size() != 1 || !body->front().is_worth_sharing())
-    return check_sent(output_->send(frame, body));
+  if (body == nullptr || !is_one_large_body(*body)) return check_sent(output_->send(frame, body));
   if (reply_bodies_ == nullptr) reply_bodies_ = std::make_unique<MemoryAccount>();
   const std::vector<SharedBytes> charged{reply_bodies_->charge(charge(body->front()))};
   check_sent(output_->send(frame, &charged));

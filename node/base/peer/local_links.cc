@@ -17,7 +17,7 @@ bool is_local_route(const std::string& route) {
 // Joins the bodies into one buffer, and shares a single large body instead of copying it. The
 // result does not count against the sender's memory limit, so slow consumers cannot block the node.
 SharedBytes pass_on(const std::vector<SharedBytes>& bodies) {
-  if (bodies.size() == 1 && bodies[0].is_worth_sharing()) return bodies[0].uncharged();
+  if (is_one_large_body(bodies)) return bodies[0].uncharged();
   std::size_t size = 0;
   for (const SharedBytes& body : bodies) size += body.size();
   if (size == 0) return {};

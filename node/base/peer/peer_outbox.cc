@@ -19,7 +19,7 @@ void clear_items(v1::NodeFrame& frame) {
 /// a copy, and without keeping other bodies alive.
 bool needs_own_frame(const v1::NodeDelivery& delivery, const std::vector<SharedBytes>& bodies) {
   return delivery.body_bytes() >= kMinSharedBytes &&
-         (delivery.count() == 1 || (bodies.size() == 1 && bodies[0].is_worth_sharing()));
+         (delivery.count() == 1 || is_one_large_body(bodies));
 }
 
 }  // namespace
