@@ -37,6 +37,13 @@ std::pair<std::string, std::uint16_t> socket_end(int descriptor,
   return {unmapped_address(host), static_cast<std::uint16_t>(std::stoi(port))};
 }
 
+/// Returns all zeros if `descriptor` is not a TCP socket.
+tcp_info tcp_statistics(int descriptor) {
+  tcp_info info{};
+  socklen_t size = sizeof info;
+  return getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info : tcp_info{};
+}
+
 }  // namespace
 
 SocketEnds socket_ends(int descriptor) {
@@ -63,17 +70,13 @@ std::string BorrowedSocket::peer_address() const {
 }
 
 std::uint64_t BorrowedSocket::received_bytes() const {
-  tcp_info info{};
-  socklen_t size = sizeof info;
-  if (getsockopt(descriptor_, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return 0;
-  return is_open() ? info.tcpi_bytes_received : 0;
+  const std::uint64_t bytes = tcp_statistics(descriptor_).tcpi_bytes_received;
+  return bytes > 0 && is_open() ? bytes : 0;
 }
 
 std::uint64_t BorrowedSocket::delivered_bytes() const {
-  tcp_info info{};
-  socklen_t size = sizeof info;
-  if (getsockopt(descriptor_, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return 0;
-  return is_open() ? info.tcpi_bytes_acked : 0;
+  const std::uint64_t bytes = tcp_statistics(descriptor_).tcpi_bytes_acked;
+  return bytes > 0 && is_open() ? bytes : 0;
 }
 
 bool BorrowedSocket::peer_has_read_all() const {
