@@ -40,9 +40,7 @@ std::string backlog_text(const MqttClient& client) {
 std::string start_of(std::string_view payload) {
   if (!is_utf8(payload) || payload.find('\0') != payload.npos) return "(binary)";
   if (payload.size() <= kShownPayloadBytes) return std::string(payload);
-  payload = payload.substr(0, kShownPayloadBytes);
-  while (!is_utf8(payload)) payload.remove_suffix(1);
-  return std::string(payload) + "...";
+  return std::string(utf8_prefix(payload, kShownPayloadBytes)) + "...";
 }
 
 std::string will_text(const v1::MqttConnection& connection) {

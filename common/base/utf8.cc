@@ -47,6 +47,17 @@ bool is_utf8(std::string_view bytes) {
   return true;
 }
 
+std::string_view utf8_prefix(std::string_view text, std::size_t max_bytes) {
+  text = text.substr(0, max_bytes);
+  if (is_utf8(text)) return text;  // much faster than the loop below
+  std::size_t size = 0;
+  while (true) {
+    const Utf8Character character = next_utf8(text.substr(size));
+    if (!character.valid) return text.substr(0, size);
+    size += character.size;
+  }
+}
+
 bool is_printable(std::uint32_t code_point) {
   if (code_point < 0x20 || (code_point >= 0x7F && code_point < 0xA0)) return false;
   const bool separator = code_point == 0x2028 || code_point == 0x2029;

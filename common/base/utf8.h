@@ -21,6 +21,9 @@ Utf8Character next_utf8(std::string_view bytes);
 /// Returns true if `bytes` is valid UTF-8.
 bool is_utf8(std::string_view bytes);
 
+/// Returns the longest prefix of `text` that is valid UTF-8 and has at most `max_bytes`.
+std::string_view utf8_prefix(std::string_view text, std::size_t max_bytes);
+
 /// Returns false for control characters, line separators and bidirectional overrides, which could
 /// disrupt a terminal or log viewer.
 bool is_printable(std::uint32_t code_point);

@@ -68,14 +68,12 @@ void write_message(JsonWriter& json, const v1::MessageHeader& header, std::strin
   json.field("exchange", header.exchange()).field("routing_key", header.routing_key());
   write_properties(json.key("properties"), header.properties());
   json.field("payload_bytes", std::uint64_t{body.size()});
-  std::size_t size = std::min<std::uint64_t>(body.size(), format.max_bytes);
+  const std::size_t size = std::min<std::uint64_t>(body.size(), format.max_bytes);
   if (format.always_base64 || !is_utf8(body)) {
     json.field("payload", base64_encode(body.substr(0, size))).field("payload_encoding", "base64");
     return;
   }
-  // Do not cut a character in two.
-  while (size < body.size() && (static_cast<unsigned char>(body[size]) & 0xC0) == 0x80) --size;
-  json.field("payload", body.substr(0, size)).field("payload_encoding", "string");
+  json.field("payload", utf8_prefix(body, size)).field("payload_encoding", "string");
 }
 
 std::size_t message_json_bytes(const v1::MessageHeader& header, std::string_view body,

@@ -56,13 +56,8 @@ std::uint64_t unwritten_count(const Consumer& consumer) {
 
 /// Copies the consumer's settings that only listings use.
 void keep_for_listings(const v1::Consume& consume, Consumer& consumer) {
-  const auto shortened = [](const std::string& text) {
-    std::string start = text.substr(0, kMaxTagBytes);
-    while (!is_utf8(start)) start.pop_back();
-    return start;
-  };
-  consumer.tag = shortened(consume.tag());
-  consumer.destination = shortened(consume.destination());
+  consumer.tag = utf8_prefix(consume.tag(), kMaxTagBytes);
+  consumer.destination = utf8_prefix(consume.destination(), kMaxTagBytes);
   std::size_t bytes = 0;
   for (const auto& [name, value] : consume.arguments()) bytes += name.size() + value.ByteSizeLong();
   if (bytes > kMaxListedArgumentBytes) return;

@@ -258,8 +258,7 @@ void Connection::on_blocked(const v1::RouterFrame& frame) {
   for (const std::uint32_t shard : frame.unblocked().shards()) blocked_shards_.erase(shard);
   if (!context_.client.accepts_blocked || was_blocked != blocked_shards_.empty()) return;
   if (was_blocked) return context_.output.method(0, MethodId::kConnectionUnblocked);
-  std::string reason = frame.blocked().reason().substr(0, 255);
-  while (!is_utf8(reason)) reason.pop_back();
+  const std::string reason(utf8_prefix(frame.blocked().reason(), 255));
   context_.output.method(0, MethodId::kConnectionBlocked, {reason});
 }
 

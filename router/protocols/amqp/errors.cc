@@ -33,8 +33,7 @@ std::string reply_text(const Status& error) {
   std::string text =
       fmt::format("{} - {}", name_of(reply_code(error.code())), printable(error.message()));
   if (text.size() <= rabbitmq::kMaxShortString) return text;
-  text.resize(rabbitmq::kMaxShortString - kEllipsis.size());
-  while (!is_utf8(text)) text.pop_back();
+  text.resize(utf8_prefix(text, rabbitmq::kMaxShortString - kEllipsis.size()).size());
   return text.append(kEllipsis);
 }
 

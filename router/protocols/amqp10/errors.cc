@@ -54,10 +54,8 @@ Status unsupported(std::string_view features, std::string_view advice) {
 void append_error(Encoder& encoder, const Status& error, std::string_view queue) {
   constexpr std::size_t kMaxTextBytes = 350;
   if (error.is_ok()) return void(encoder.null());
-  std::string description = printable(error.message());
-  if (description.size() + queue.size() > kMaxTextBytes)
-    description.resize(kMaxTextBytes - std::min(queue.size(), kMaxTextBytes));
-  while (!is_utf8(description)) description.pop_back();
+  const std::size_t room = kMaxTextBytes - std::min(queue.size(), kMaxTextBytes);
+  const std::string description(utf8_prefix(printable(error.message()), room));
   encoder.described(Descriptor::kError).list([&] {
     encoder.symbol(condition_of(error.code())).string(description);
     if (queue.empty()) return;
