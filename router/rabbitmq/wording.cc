@@ -173,4 +173,21 @@ Status translate_error(const v1::Error& error, std::string_view vhost) {
                 error.has_cause() ? std::make_shared<Cause>(error.cause()) : nullptr);
 }
 
+std::string unsupported_by_stream_text(std::string_view method, std::string_view queue,
+                                       std::string_view vhost) {
+  return fmt::format("{} not supported by stream queues queue {} in vhost {}", method,
+                     quoted_name(queue), quoted_name(vhost));
+}
+
+std::string invalid_property_text(std::string_view property, std::string_view queue,
+                                  std::string_view vhost) {
+  return fmt::format("invalid property '{}' for queue {} in vhost {}", property, quoted_name(queue),
+                     quoted_name(vhost));
+}
+
+std::string queue_limit_text(std::string_view queue, std::string_view vhost, std::uint64_t limit) {
+  return fmt::format("cannot declare queue {}: queue limit in vhost {} ({}) is reached",
+                     quoted_name(queue), quoted_name(vhost), limit);
+}
+
 }  // namespace segue::router::rabbitmq

@@ -30,11 +30,9 @@ Result<Step> OpenChannel::call(const Method& method, const MakeRequest& make_req
     if (!std::exchange(is_withdrawn_, false)) {
       const Status error = rabbitmq::translate_error(answer->reply.error(), context_.vhost);
       if (method.id() != MethodId::kBasicGet || error.code() != Code::kNotImplemented) return error;
-      return Status(
-          error.code(),
-          fmt::format(
-              "basic.get not supported by stream queues queue {} in vhost {}; use a consumer",
-              quoted_name(method.bytes("queue")), quoted_name(context_.vhost)));
+      const std::string text =
+          rabbitmq::unsupported_by_stream_text("basic.get", method.bytes("queue"), context_.vhost);
+      return Status(error.code(), text + "; use a consumer");
     }
     // A withdrawal must not close the connection. The next run skips the method, or makes it wait.
     context_.runnable.insert(number_);

@@ -152,23 +152,22 @@ Status Topology::make_request(const Method& method, v1::Request& request) const 
 }
 
 Status Topology::refine_error(const Method& method, Status error) const {
-  const std::string vhost = quoted_name(context_.vhost);
+  const std::string_view vhost = context_.vhost;
   const auto starting_with = [&](Code code, const std::string& text) {
     return Status(code, text + "; " + error.message());
   };
   if (method.id() == MethodId::kQueuePurge && error.code() == Code::kNotImplemented) {
-    return starting_with(
-        error.code(), fmt::format("queue.purge not supported by stream queues queue {} in vhost {}",
-                                  quoted_name(method.bytes("queue")), vhost));
+    return starting_with(error.code(), rabbitmq::unsupported_by_stream_text(
+                                           "queue.purge", method.bytes("queue"), vhost));
   }
   if (method.id() == MethodId::kExchangeDelete && error.code() == Code::kAccessRefused &&
       method.bytes("exchange").starts_with("amq.")) {
     return starting_with(error.code(),
                          fmt::format("deletion of system exchange {} in vhost {} not allowed",
-                                     quoted_name(method.bytes("exchange")), vhost));
+                                     quoted_name(method.bytes("exchange")), quoted_name(vhost)));
   }
   if (method.id() != MethodId::kQueueDeclare) return error;
-  const std::string object = "queue " + quoted_name(method.bytes("queue"));
+  const std::string_view queue = method.bytes("queue");
   // Reaching the limit on queues closes only the channel.
   if (error.code() == Code::kResourceError) {
     const v1::VhostDefinition* const limits =
@@ -176,19 +175,17 @@ Status Topology::refine_error(const Method& method, Status error) const {
     if (limits == nullptr || !limits->has_max_queues())
       return Status(Code::kPreconditionFailed, error.message());
     return starting_with(Code::kPreconditionFailed,
-                         fmt::format("cannot declare {}: queue limit in vhost {} ({}) is reached",
-                                     object, vhost, limits->max_queues()));
+                         rabbitmq::queue_limit_text(queue, vhost, limits->max_queues()));
   }
   if (error.code() != Code::kPreconditionFailed) return error;
   const v1::QueueDefinition* const current = context_.find_queue(method.bytes("queue"));
   if (const std::string_view flag = invalid_stream_flag(method);
       current == nullptr && !flag.empty()) {
-    return starting_with(
-        error.code(), fmt::format("invalid property '{}' for {} in vhost {}", flag, object, vhost));
+    return starting_with(error.code(), rabbitmq::invalid_property_text(flag, queue, vhost));
   }
   if (current == nullptr || current->exclusive() == method.flag("exclusive")) return error;
-  const Status locked =
-      with_cause(Status(Code::kResourceLocked, error.message()), Cause::EXCLUSIVE_QUEUE, {object});
+  const Status locked = with_cause(Status(Code::kResourceLocked, error.message()),
+                                   Cause::EXCLUSIVE_QUEUE, {"queue " + quoted_name(queue)});
   return rabbitmq::translate_error(make_error(locked, {}), context_.vhost);
 }
 

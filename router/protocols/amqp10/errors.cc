@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "common/base/utf8.h"
+#include "common/rules/catalog_checks.h"
 
 namespace segue::router::amqp10 {
 
@@ -49,6 +50,11 @@ Status malformed(std::string_view what) {
 Status unsupported(std::string_view features, std::string_view advice) {
   return Status(Code::kNotImplemented,
                 fmt::format("{} are not supported over AMQP 1.0; {}", features, advice));
+}
+
+Status internal_exchange_refusal(const v1::ErrorCause& cause, std::string_view vhost) {
+  return Status(kPublishRefused, fmt::format("forbidden to publish to internal {} in vhost {}",
+                                             cause.arguments(0), quoted_name(vhost)));
 }
 
 void append_error(Encoder& encoder, const Status& error, std::string_view queue) {

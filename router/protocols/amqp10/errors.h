@@ -4,6 +4,7 @@
 
 #include "common/base/status.h"
 #include "router/protocols/amqp10/types.h"
+#include "segue/v1/types.pb.h"
 
 namespace segue::router::amqp10 {
 
@@ -22,6 +23,8 @@ inline constexpr Code kPublishRefused{808};
 Status malformed(std::string_view what);
 /// Returns the error for a feature that Segue lacks, such as "transactions".
 Status unsupported(std::string_view features, std::string_view advice);
+/// Returns the error for a publish to an internal exchange, given the session core's `cause`.
+Status internal_exchange_refusal(const v1::ErrorCause& cause, std::string_view vhost);
 
 /// Appends an error with the condition that matches its code, or null if `error` is OK. The
 /// description is shortened to fit the smallest frame. `queue`, if set, has refused a message.

@@ -167,9 +167,7 @@ Status PublishConverter::check_header(const Session& session, RoutingBudget& tur
   const std::string text =
       rabbitmq::error_text(error->cause(), error->text(), session.identity().vhost);
   if (error->cause().reason() == Cause::INTERNAL_EXCHANGE)
-    return Status(kPublishRefused,
-                  fmt::format("forbidden to publish to internal {} in vhost {}",
-                              error->cause().arguments(0), quoted_name(session.identity().vhost)));
+    return internal_exchange_refusal(error->cause(), session.identity().vhost);
   return Status(code == Code::kPreconditionFailed ? kPublishRefused : code, text);
 }
 

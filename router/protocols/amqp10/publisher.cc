@@ -42,9 +42,7 @@ Status Publisher::check_target() {
   if (const auto error = context_.services.core.check_publish(*session, header, context_.turn)) {
     if (error->cause().reason() != Cause::INTERNAL_EXCHANGE)
       return rabbitmq::translate_error(*error, context_.vhost);
-    return Status(kPublishRefused,
-                  fmt::format("forbidden to publish to internal {} in vhost {}",
-                              error->cause().arguments(0), quoted_name(context_.vhost)));
+    return internal_exchange_refusal(error->cause(), context_.vhost);
   }
   if (!target_is_deleted()) {
     accept();
