@@ -53,11 +53,7 @@ std::string ChildProcess::End::text() const {
 }
 
 Result<ChildProcess> ChildProcess::start(const Options& options) {
-  if (::access(options.program.c_str(), X_OK) != 0) {
-    const Status status = failed("cannot run " + options.program);
-    if (!options.program.starts_with("/usr/bin/segue-")) return status;
-    return Status(status.code(), status.message() + "; install the package segue");
-  }
+  if (::access(options.program.c_str(), X_OK) != 0) return failed("cannot run " + options.program);
   int log = -1;
   if (!options.log.empty()) {
     log = ::open(options.log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);

@@ -74,6 +74,14 @@ std::string own_directory() {
   return text.substr(0, text.rfind('/'));
 }
 
+Result<ChildProcess> start_server(const ChildProcess::Options& command) {
+  Result<ChildProcess> process = ChildProcess::start(command);
+  const bool is_packaged = command.program.starts_with("/usr/bin/segue-");
+  if (process || !is_packaged || ::access(command.program.c_str(), X_OK) == 0) return process;
+  return Status(process.status().code(),
+                process.status().message() + "; install the package segue");
+}
+
 LocalCluster::LocalCluster(const ClusterConfig& config, Options options)
     : options_(std::move(options)) {
   if (options_.etcd) add_slot(Role::kEtcd, "etcd", *options_.etcd);
@@ -122,7 +130,7 @@ Status LocalCluster::launch(Slot& slot, TimePoint now) {
   std::error_code error;
   const std::uintmax_t size = std::filesystem::file_size(slot.member.log, error);
   slot.log_start = error ? 0 : static_cast<std::streamoff>(size);
-  SEGUE_ASSIGN_OR_RETURN(process, ChildProcess::start(slot.command));
+  SEGUE_ASSIGN_OR_RETURN(process, start_server(slot.command));
   slot.process = std::move(process);
   slot.member.pid = slot.process->pid();
   slot.started = now;

@@ -125,4 +125,8 @@ LogProblem last_problem(std::string_view log);
 /// Returns the directory of the running executable, which also contains the other Segue programs.
 std::string own_directory();
 
+/// Like ChildProcess::start(), but names the package to install if `command` is one of Segue's
+/// servers, and only the command-line package is installed.
+Result<ChildProcess> start_server(const ChildProcess::Options& command);
+
 }  // namespace segue::cli

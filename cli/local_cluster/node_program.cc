@@ -24,7 +24,7 @@ int run_node_program(Console& console, std::vector<std::string> arguments) {
   ChildProcess::Options options;
   options.program = own_directory() + "/segue-node";
   options.arguments = std::move(arguments);
-  auto process = ChildProcess::start(options);
+  auto process = start_server(options);
   if (!process) {
     console.note("segue: " + process.status().message());
     return kExitInputOutput;
