@@ -600,16 +600,20 @@ bool Router::has_leaving_sessions() const {
   return found;
 }
 
-void Router::close_sessions() {
+std::uint64_t Router::close_sessions() {
   update_time();
   const Status reason =
       with_cause(Status(Code::kConnectionForced, kShutdownReason), Cause::ROUTER_SHUTDOWN);
+  std::uint64_t unconfirmed = 0;
   components_->sessions.for_each([&](Session& session) {
-    if (!session.is_leaving()) session.close(reason);
+    if (session.is_leaving()) return;
+    unconfirmed += session.ledger()->unconfirmed();
+    session.close(reason);
   });
   components_->core.end_iteration();
   components_->tokens.stop();
   end_iteration();
+  return unconfirmed;
 }
 
 void Router::end_grace_period() {

@@ -114,7 +114,8 @@ class Router {
   /// Stops treating any client as leaving.
   void end_grace_period();
   /// Closes the sessions that are not leaving, and notifies their clients of the shutdown.
-  void close_sessions();
+  /// Returns the number of their publishes that will therefore never be confirmed.
+  std::uint64_t close_sessions();
 
   // ---- monitoring
 

@@ -196,7 +196,8 @@ class RouterProcessImpl final : public RouterProcess, private ClientOutput {
   TimePoint next_tick_{};
   bool has_more_input_ = false;
   State state_ = State::kServing;
-  TimePoint state_deadline_{};  // of kDraining and kLeaving together, and of kLingering
+  TimePoint state_deadline_{};             // of kDraining and kLeaving together, and of kLingering
+  std::uint64_t abandoned_publishes_ = 0;  // unconfirmed when the shutdown closed their sessions
   std::vector<v1::Listener> listeners_;
   CertificateWatcher certificate_{std::bind_front(&RouterProcessImpl::run_in_background, this),
                                   std::bind_front(&RouterProcessImpl::serve_certificate, this),
@@ -435,20 +436,20 @@ void RouterProcessImpl::stop(int signal) {
 void RouterProcessImpl::continue_shutdown(TimePoint now) {
   if (state_ == State::kDraining &&
       ((router_.drained() && management_.idle()) || now >= state_deadline_)) {
-    router_.close_sessions();
+    abandoned_publishes_ += router_.close_sessions();
     state_ = State::kLeaving;
   }
   if (state_ == State::kLeaving &&
       ((router_.drained() && !router_.has_leaving_sessions()) || now >= state_deadline_)) {
     router_.end_grace_period();
-    router_.close_sessions();
+    abandoned_publishes_ += router_.close_sessions();
     state_ = State::kLingering;
     state_deadline_ = now + kLinger;
   }
   if (state_ != State::kLingering || (router_.socket_count() > 0 && now < state_deadline_)) return;
   nodes_.close(now);
   state_ = State::kFinished;
-  log_.info("router_drained", {{"complete", router_.drained()}});
+  log_.info("router_drained", {{"complete", abandoned_publishes_ == 0 && router_.drained()}});
 }
 
 }  // namespace segue::router

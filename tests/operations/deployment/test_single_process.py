@@ -189,6 +189,7 @@ def test_a_stop_finishes_the_publishes_and_keeps_the_acks(make_server):
     assert server.processes.pop("r1").wait(TIMEOUT) == 0
     assert re.findall(r"event=(router_drained|node_stopping|node_stopped|shutdown_timeout)", server.log()) == [
         "router_drained", "node_stopping", "node_stopped"]
+    assert "event=router_drained complete=true" in server.log()
 
     server.start()
     assert take_all(confirming_channel(server.address(listener="amqp"))) == [b"unacked", b"in flight"]

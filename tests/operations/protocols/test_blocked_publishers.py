@@ -1,6 +1,7 @@
 """Publishes that nobody awaits are held while there is no space, because a close would lose them unnoticed."""
 
 import contextlib
+import re
 import signal
 import time
 import uuid
@@ -114,6 +115,16 @@ def test_every_protocol_keeps_its_messages_for_as_long_as_a_disk_is_full(broker)
     stomp.disconnect()
     assert session.connection.close().error is None
     plain.connection.close()
+
+
+def test_a_stop_that_drops_a_blocked_publish_is_logged_as_incomplete(make_cluster):
+    cluster = make_cluster(nodes=1, settings={"storage": {"free_disk_limit": "16TiB"}})
+    eventually(lambda: cluster.get("nodes/n1")["disk_free_alarm"])
+    channel = open_channel(cluster)
+    channel.publish(declare(channel), b"blocked")
+    expect(channel, spec.Connection.Blocked)
+    assert cluster.stop("r1") == 0
+    assert re.findall(r"event=router_drained complete=(\w+)", cluster.log("r1")) == ["false"]
 
 
 @pytest.mark.separate_processes
