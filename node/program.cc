@@ -253,7 +253,7 @@ int run_program(int argc, char** argv) {
   if (!definitions && (arguments.id.empty() || policy->needs_definitions(arguments.id)))
     return fail(kExitConfig, definitions.status().message());
   if (arguments.check) {
-    std::printf("%s is valid: %s\n", arguments.config.c_str(), config->summary().c_str());
+    print_check_result("segue-node", *config, arguments);
     return kExitOk;
   }
   return run(*config, *policy, definitions, arguments);

@@ -1,4 +1,3 @@
-#include <cstdio>
 #include <optional>
 #include <string>
 
@@ -110,7 +109,7 @@ int main(int argc, char** argv) {
     return kConfig;
   }
   if (arguments.check) {
-    std::printf("%s is valid: %s\n", arguments.config.c_str(), config->summary().c_str());
+    segue::print_check_result("segue-router", *config, arguments);
     return kOk;
   }
   return run(*config, arguments);

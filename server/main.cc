@@ -1,5 +1,4 @@
 #include <csignal>
-#include <cstdio>
 #include <memory>
 #include <optional>
 #include <string>
@@ -139,9 +138,7 @@ int run_program(int argc, char** argv) {
   auto definitions = node::load_definitions(*config, arguments.definitions);
   if (!definitions) return fail(node::kExitConfig, definitions.status().message());
   if (!arguments.check) return run(*config, *definitions, arguments);
-  std::printf("%s is valid: %s\n",
-              arguments.config.empty() ? "the default configuration" : arguments.config.c_str(),
-              config->summary().c_str());
+  print_check_result("segue-server", *config, arguments);
   return node::kExitOk;
 }
 

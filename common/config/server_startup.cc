@@ -4,14 +4,17 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <cstdio>
 #include <filesystem>
 #include <string_view>
 #include <vector>
 
 #include "common/config/config_security.h"
+#include "common/config/config_values.h"
 #include "common/config/default_broker.h"
 #include "common/config/listeners.h"
 #include "common/process/cgroup.h"
+#include "common/process/program_error.h"
 
 namespace segue {
 
@@ -69,6 +72,34 @@ void resolve_auto_memory(std::vector<Server>& servers, std::uint64_t percent,
     server.memory_limit =
         cgroup ? std::max(*cgroup * percent / 100, min_mib << 20) : Server().memory_limit;
   }
+}
+
+/// Returns the reasons why a message of limits.max_message_bytes may be refused.
+std::vector<std::string> message_limit_warnings(const ClusterConfig& config) {
+  // A WAL record has at most 1 GiB, which includes the message's header and its target queues.
+  constexpr std::uint64_t kLargestBody = 1023 << 20;
+  // See "Large messages" in docs/how-to/size-a-cluster.md.
+  constexpr std::uint64_t kMemoryPerMessageByte = 8;
+  const std::uint64_t message_bytes = config.limits.max_message_bytes;
+  std::vector<std::string> warnings;
+  if (message_bytes > kLargestBody) {
+    warnings.push_back(
+        fmt::format("a message of limits.max_message_bytes ({}) may not fit in a log record, and "
+                    "is then refused; lower it to {}",
+                    format_size(message_bytes), format_size(kLargestBody)));
+  }
+  const auto check_memory = [&](const std::string& member, std::uint64_t memory_limit) {
+    const std::uint64_t needed = kMemoryPerMessageByte * message_bytes;
+    if (memory_limit >= needed) return;
+    warnings.push_back(fmt::format(
+        "the memory_limit of {} ({}) is too small for limits.max_message_bytes ({}); "
+        "raise it to {}, or lower the message limit",
+        member, format_size(memory_limit), format_size(message_bytes), format_size(needed)));
+  };
+  for (const RouterConfig& router : config.routers)
+    check_memory("router " + router.id, router.memory_limit);
+  for (const NodeConfig& node : config.nodes) check_memory("node " + node.id, node.memory_limit);
+  return warnings;
 }
 
 }  // namespace
@@ -129,6 +160,15 @@ Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments&
                 fmt::format("{}: there is no {} '{}'; valid ids are {}", arguments.config,
                             is_node ? "node" : "router", id,
                             is_node ? config->node_ids() : config->router_ids()));
+}
+
+void print_check_result(std::string_view program, const ClusterConfig& config,
+                        const ServerArguments& arguments) {
+  for (const std::string& warning : message_limit_warnings(config))
+    print_program_error(program, "warning: " + warning);
+  const std::string name =
+      arguments.config.empty() ? "the default configuration" : arguments.config;
+  std::printf("%s is valid: %s\n", name.c_str(), config.summary().c_str());
 }
 
 LogLevel server_log_level(const ClusterConfig& config, const ServerArguments& arguments) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include "common/base/clock.h"
 #include "common/base/status.h"
@@ -34,6 +35,11 @@ void use_default_cluster_key(SecurityConfig& security, const EnvironmentLookup& 
 /// or if --id is given and names no server of this role. kRouterAndNode requires a configuration
 /// with one router, one node and no replication.
 Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments& arguments);
+
+/// Prints the result of --check for a configuration that has loaded. Warns on standard error of a
+/// message limit that is valid, but too large for the log or for a memory limit.
+void print_check_result(std::string_view program, const ClusterConfig& config,
+                        const ServerArguments& arguments);
 
 /// Returns the level from --log-level, or else from the configuration.
 LogLevel server_log_level(const ClusterConfig& config, const ServerArguments& arguments);
