@@ -9,6 +9,19 @@ Result<v1::Reply> call(Admin& admin, v1::Request request) {
   return fetch<v1::Reply>(admin, std::move(request), std::identity());
 }
 
+Result<v1::Reply> call(Admin& admin, v1::Request request, std::string& bodies) {
+  ConnectionCore& core = ConnectionCore::of(admin);
+  return wait<v1::Reply>([&] {
+    auto promise = std::make_shared<std::promise<Result<v1::Reply>>>();
+    core.request(std::move(request), core.admin_timeout(),
+                 [promise, &bodies](const Result<v1::Reply>& reply, const SharedBytes& received) {
+                   bodies = received.view();
+                   promise->set_value(reply);
+                 });
+    return promise->get_future();
+  });
+}
+
 std::future<Result<v1::Reply>> call_async(Admin& admin, v1::Request request) {
   return send_request<v1::Reply>(ConnectionCore::of(admin), std::move(request), std::identity());
 }

@@ -20,6 +20,8 @@ namespace segue::client {
 /// Sends `request` on the connection of `admin` and waits for the reply. A reply that carries an
 /// error is returned as that error. Timeouts and resending work as they do for Admin's own calls.
 Result<v1::Reply> call(Admin& admin, v1::Request request);
+/// Like call(), and stores the message bodies that come with the reply in `bodies`.
+Result<v1::Reply> call(Admin& admin, v1::Request request, std::string& bodies);
 /// Like call(), but returns at once, so that many requests can be in flight.
 std::future<Result<v1::Reply>> call_async(Admin& admin, v1::Request request);
 

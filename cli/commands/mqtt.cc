@@ -202,6 +202,33 @@ class MqttDelete final : public MqttClientCommand {
   bool yes_ = false;
 };
 
+/// Reads the retained messages that match a filter, one page at a time.
+class RetainedPages {
+ public:
+  RetainedPages(client::Admin& admin, std::string filter)
+      : admin_(admin), filter_(std::move(filter)) {}
+
+  bool has_more() const { return has_more_; }
+  /// Returns the matching messages of the next page. They are valid until the next call.
+  client::Result<std::vector<RetainedOnPage>> next() {
+    const client::Result<v1::Reply> reply =
+        call(admin_, browse_retained(filter_, page_.through_key()), bodies_);
+    // The queue does not exist until the first message is retained.
+    if (!reply && reply.error().code != client::ErrorCode::kNotFound) return reply.error();
+    page_ = reply ? reply->browse_ok() : v1::BrowseOk();
+    has_more_ = page_.more();
+    return matching_retained(page_, bodies_, filter_);
+  }
+  const v1::BrowseOk& page() const { return page_; }
+
+ private:
+  client::Admin& admin_;
+  const std::string filter_;
+  v1::BrowseOk page_;
+  std::string bodies_;
+  bool has_more_ = true;
+};
+
 class MqttRetained final : public SessionCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
@@ -219,28 +246,19 @@ class MqttRetained final : public SessionCommand {
 
   int run_with(Console& console, client::Connection& connection) override {
     std::uint64_t shown = 0;
-    std::string after;
     if (json_) console.write("[");
-    for (bool more = true; more;) {
-      const auto page =
-          connection.admin().browse_keys(kMqttRetainedQueue, level_key_of_topic(filter_), after);
-      // The queue does not exist until the first message is retained.
-      if (!page && page.error().code == client::ErrorCode::kNotFound) break;
-      if (!page) return report(console, "read the retained messages", page.error());
-      more = page->more;
-      after = page->through_key;
-      for (const client::Message& message : page->messages) {
-        v1::MqttProperties exact;
-        (void)exact.ParseFromString(message.header.properties.mqtt_encoding.value_or(""));
-        const std::string topic = topic_of_message(message.header.routing_key, exact.topic());
-        if (!filter_matches(filter_, topic)) continue;
+    RetainedPages pages(connection.admin(), filter_);
+    for (bool is_cut = false; pages.has_more() && !is_cut;) {
+      const auto messages = pages.next();
+      if (!messages) return report(console, "read the retained messages", messages.error());
+      for (const RetainedOnPage& message : *messages) {
         if (shown == count_ && count_ != 0) {
           console.note("segue: more topics match; use a narrower filter, or --count 0");
-          more = false;
+          is_cut = true;
           break;
         }
         if (json_ && shown > 0) console.write(",");
-        add(console, topic, exact.qos(), message.body);
+        add(console, message.topic, message.header.properties().mqtt().qos(), message.body);
         ++shown;
       }
     }
@@ -306,23 +324,17 @@ class MqttRemoveRetained final : public SessionCommand {
   /// Returns the number of messages that match, or that were removed.
   client::Result<std::uint64_t> scan(client::Admin& admin, Pass pass) const {
     std::uint64_t count = 0;
-    std::string after;
-    for (bool more = true; more;) {
-      const client::Result<v1::Reply> reply = call(admin, browse_retained(filter_, after));
-      // The queue does not exist until the first message is retained.
-      if (!reply && reply.error().code == client::ErrorCode::kNotFound) break;
-      if (!reply) return reply.error();
-      const v1::BrowseOk& page = reply->browse_ok();
-      more = page.more();
-      after = page.through_key();
+    for (RetainedPages pages(admin, filter_); pages.has_more();) {
+      const auto messages = pages.next();
+      if (!messages) return messages.error();
       if (pass == Pass::kCount) {
-        count += retained_positions(page, filter_).size();
+        count += messages->size();
         continue;
       }
       // The removals of a page are in flight together, so that they share their syncs.
       std::vector<std::future<client::Result<v1::Reply>>> removals;
-      for (const std::uint64_t position : retained_positions(page, filter_))
-        removals.push_back(call_async(admin, remove_retained(page, position)));
+      for (const RetainedOnPage& message : *messages)
+        removals.push_back(call_async(admin, remove_retained(pages.page(), message.position)));
       for (auto& removal : removals) {
         const client::Result<v1::Reply> removed = removal.get();
         if (removed) ++count;

@@ -261,9 +261,10 @@ v1::Request browse_retained(const std::string& filter, const std::string& after_
   return request;
 }
 
-std::vector<std::uint64_t> retained_positions(const v1::BrowseOk& page, const std::string& filter) {
+std::vector<RetainedOnPage> matching_retained(const v1::BrowseOk& page, std::string_view bodies,
+                                              const std::string& filter) {
   const v1::MessageBatch& batch = page.batch();
-  std::vector<std::uint64_t> matching;
+  std::vector<RetainedOnPage> matching;
   int index = 0;
   for (const v1::Range& range : page.positions()) {
     for (std::uint64_t position = range.first(); position <= range.last(); ++position, ++index) {
@@ -271,7 +272,9 @@ std::vector<std::uint64_t> retained_positions(const v1::BrowseOk& page, const st
       const v1::MessageHeader& header = batch.headers().at(static_cast<int>(number));
       const std::string topic =
           topic_of_message(header.routing_key(), header.properties().mqtt().topic());
-      if (filter_matches(filter, topic)) matching.push_back(position);
+      const std::string_view body = bodies.substr(0, batch.sizes().at(index));
+      bodies.remove_prefix(body.size());
+      if (filter_matches(filter, topic)) matching.push_back({topic, position, header, body});
     }
   }
   return matching;

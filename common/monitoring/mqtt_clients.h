@@ -7,6 +7,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/proto_helpers/listing.h"
@@ -63,9 +64,18 @@ MqttDiagnosis diagnose_mqtt_client(const MqttClient& client);
 /// Returns the request for one page of the retained messages that may match a valid filter. The
 /// page can also hold `$` topics, which filter_matches() excludes.
 v1::Request browse_retained(const std::string& filter, const std::string& after_key = {});
-/// Returns the positions of the messages on such a page whose topics match the filter.
-std::vector<std::uint64_t> retained_positions(const v1::BrowseOk& page, const std::string& filter);
-/// Returns the request that removes the message at one of those positions.
+
+/// A message on such a page. It refers to the page and its bodies.
+struct RetainedOnPage {
+  std::string topic;
+  std::uint64_t position;
+  const v1::MessageHeader& header;
+  std::string_view body;
+};
+/// Returns the messages on the page whose topics match the filter.
+std::vector<RetainedOnPage> matching_retained(const v1::BrowseOk& page, std::string_view bodies,
+                                              const std::string& filter);
+/// Returns the request that removes the message at one of the page's positions.
 v1::Request remove_retained(const v1::BrowseOk& page, std::uint64_t position);
 
 /// Returns the request that explains where a topic goes, or what overlaps a topic filter.

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <span>
 
 #include "common/base/utf8.h"
 #include "common/json/objects/monitoring_json.h"
@@ -69,29 +70,19 @@ Reply list_retained(Call& call) {
   const PayloadFormat format{false, truncate};
   std::string bodies;
   SEGUE_ASSIGN_OR_RETURN(page, read_retained(call, filter, call.query("after"), bodies));
-  const v1::MessageBatch& batch = page.batch();
+  const std::vector<RetainedOnPage> matching = matching_retained(page, bodies, filter);
+  const bool is_cut = matching.size() > count;
+  const std::span shown(matching.data(), is_cut ? count : matching.size());
   JsonWriter json;
   json.begin_object().key("items").begin_array();
-  std::string_view rest = bodies;
-  std::string last_key;
-  int index = 0;
-  for (std::uint64_t left = count; index < batch.sizes_size() && left > 0; ++index) {
-    const auto number = batch.header_index().empty() ? 0 : batch.header_index().at(index);
-    const v1::MessageHeader& header = batch.headers().at(static_cast<int>(number));
-    const std::string_view body = rest.substr(0, batch.sizes().at(index));
-    rest.remove_prefix(body.size());
-    last_key = header.routing_key();
-    const std::string topic = topic_of_message(last_key, header.properties().mqtt().topic());
-    if (!filter_matches(filter, topic)) continue;
+  for (const auto& [topic, position, header, body] : shown) {
     SEGUE_RETURN_IF_ERROR(call.memory.add(4 * message_json_bytes(header, body, format),
                                           "read fewer messages, or use truncate"));
     json.begin_object().field("topic", topic).field("qos", header.properties().mqtt().qos());
     write_message(json, header, body, format);
     json.end_object();
-    --left;
   }
-  const bool is_cut = index < batch.sizes_size();
-  json.end_array().field("next", is_cut ? last_key : page.through_key());
+  json.end_array().field("next", is_cut ? shown.back().header.routing_key() : page.through_key());
   return ok(json.field("more", is_cut || page.more()).end_object());
 }
 
