@@ -722,6 +722,8 @@ class RabbitReader {
   const ReadDefinitionsOptions& options_;
   ReadDefinitions& to_;
   /// True if a broker wrote the document, as opposed to a person or `segue definitions export`.
+  /// True if a broker wrote the document, and false if a person did, who may have made a typing
+  /// error. ReadDefinitions::from_rabbitmq specifies which broker.
   bool is_export_ = false;
   std::string path_;  // of the item that is being read
   Status refusal_;    // the first loss that Mode::kStrict does not accept
