@@ -198,7 +198,7 @@ void PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
     if (!follow.fetch_only() && detector.stale_reason().empty())
       leadership->leader().node_joined(node->id);
   }
-  catalog.feed().follow(peer, after, follow.paced());
+  catalog.feed().follow(peer, after);
 }
 
 const PeerIdentity* PeerDispatch::find_node(PeerId peer) const {

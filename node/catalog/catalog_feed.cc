@@ -12,7 +12,7 @@ namespace {
 constexpr CatalogIndex kDiverged{std::numeric_limits<std::uint64_t>::max()};
 }  // namespace
 
-void CatalogFeed::follow(PeerId peer, const CatalogPosition& after, bool paced) {
+void CatalogFeed::follow(PeerId peer, const CatalogPosition& after) {
   // A snapshot in progress continues, because the follower could not tell where a new one begins.
   Follower& follower = followers_[peer];
   follower.sent = after.index;
@@ -22,7 +22,6 @@ void CatalogFeed::follow(PeerId peer, const CatalogPosition& after, bool paced) 
   follower.snapshot_due = is_ahead;
   follower.reply_due = true;
   follower.answer_due = false;
-  follower.paced = paced;
   changed_ = true;
 }
 
@@ -113,8 +112,7 @@ void CatalogFeed::on_reset() {
 }
 
 void CatalogFeed::end_iteration() {
-  if (!changed_ && !unfinished_) return;
-  changed_ = unfinished_ = false;
+  if (!std::exchange(changed_, false)) return;
   for (auto& [peer, follower] : followers_) update(peer, follower);
 }
 
@@ -136,8 +134,7 @@ void CatalogFeed::update(PeerId peer, Follower& follower) {
   }
   const bool lags = follower.snapshot || follower.snapshot_due || follower.sent < state_.index();
   follower.reply_due = false;
-  follower.answer_due = lags && follower.paced;
-  unfinished_ |= lags && !follower.paced;
+  follower.answer_due = lags;
   // The follower must not consider its catalog up to date before the last message arrives.
   const bool is_partial = lags && freshness_ == v1::CATALOG_FRESHNESS_CURRENT;
   feed.set_freshness(is_partial ? v1::CATALOG_FRESHNESS_UNKNOWN : freshness_);

@@ -35,9 +35,9 @@ class CatalogFeed {
 
   const CatalogState& state() const { return state_; }
   /// Subscribes `peer` to catalog changes. `after` is the catalog version that the peer already
-  /// has. A peer that is up to date gets an empty update as confirmation. For `paced`, see
-  /// CatalogFollow.paced.
-  void follow(PeerId peer, const CatalogPosition& after, bool paced = false);
+  /// has. A peer that is up to date gets an empty update as confirmation. A peer that lags gets one
+  /// message for each call of on_applied().
+  void follow(PeerId peer, const CatalogPosition& after);
   /// Returns true if `peer` subscribed with a catalog version that this node did not have.
   bool has_diverged(PeerId peer) const;
   /// Returns true if `peer` follows this catalog and has applied it through `index`.
@@ -69,8 +69,6 @@ class CatalogFeed {
   /// Sends each follower one batch of the entries that it lacks, or one part of a snapshot. Call
   /// once per loop iteration.
   void end_iteration();
-  /// Returns true if end_iteration() has more to send without waiting for a follower.
-  bool has_pending_work() const { return unfinished_; }
 
  private:
   struct Follower {
@@ -82,7 +80,6 @@ class CatalogFeed {
     CatalogPosition subscribed_at;
     bool reply_due = true;
     bool snapshot_due = false;
-    bool paced = false;
     bool answer_due = false;                        // the next message waits for on_applied()
     std::shared_ptr<const PackedEntries> snapshot;  // null unless one is being sent
     PackedEntries::Iterator next_part{};
@@ -111,7 +108,6 @@ class CatalogFeed {
   v1::CatalogFreshness freshness_ = v1::CATALOG_FRESHNESS_CURRENT;
   std::weak_ptr<const PackedEntries> snapshot_;  // of the current state, while a follower uses it
   bool changed_ = false;
-  bool unfinished_ = false;
 };
 
 }  // namespace segue::node

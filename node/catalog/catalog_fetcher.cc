@@ -26,7 +26,6 @@ class CatalogDownload final : public NodeLink::Events {
     v1::PeerFrame frame;
     frame.mutable_catalog_follow()->set_fetch_only(true);
     frame.mutable_catalog_follow()->set_was_removed(parts_.was_removed);
-    frame.mutable_catalog_follow()->set_paced(true);
     link_.send(frame, {}, parts_.clock.now());
   }
   void on_down(const Status& /*reason*/) override { snapshot_ = {}; }

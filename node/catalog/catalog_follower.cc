@@ -45,7 +45,6 @@ void CatalogFollower::on_up(const v1::PeerHelloOk& hello) {
   frame.mutable_catalog_follow()->set_catalog_id(after.catalog_id);
   frame.mutable_catalog_follow()->set_epoch(after.epoch);
   frame.mutable_catalog_follow()->set_highest_queue_id(highest_queue_.value);
-  frame.mutable_catalog_follow()->set_paced(true);
   link_.send(frame, {}, clock_.now());
 }
 

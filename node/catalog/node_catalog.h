@@ -140,8 +140,7 @@ class NodeCatalog {
   /// Returns true if work is pending, so the loop must not sleep.
   bool has_pending_work() const {
     return (queues_.has_value() && queues_->has_stale_queues()) ||
-           (leads() && leadership_->has_pending_work()) || !replies_.empty() ||
-           copy_.feed().has_pending_work();
+           (leads() && leadership_->has_pending_work()) || !replies_.empty();
   }
   /// On the leader, appends pending catalog changes to the WAL. On every node, applies changed
   /// policies to a few more queues. Call once per loop iteration, before flushing the WAL.

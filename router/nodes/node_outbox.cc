@@ -144,7 +144,6 @@ void NodeOutbox::catalog_follow(const CatalogPosition& after) {
   frame.frame.mutable_catalog_follow()->set_after_index(after.index.value);
   frame.frame.mutable_catalog_follow()->set_catalog_id(after.catalog_id);
   frame.frame.mutable_catalog_follow()->set_epoch(after.epoch);
-  frame.frame.mutable_catalog_follow()->set_paced(true);
   frame.sealed = true;
 }
 

@@ -169,30 +169,29 @@ TEST_F(CatalogFeedTest, OnlyLastChunkIsMarkedComplete) {
   for (std::size_t sent = 1; sent <= 3; ++sent) {
     feed.end_iteration();
     ASSERT_EQ(output_.feeds[peer_].size(), sent);
-    EXPECT_EQ(feed.has_pending_work(), sent < 3);
+    feed.on_applied(peer_, CatalogIndex(sent));
   }
   const auto feeds = take(peer_);
   EXPECT_EQ(feeds[1].freshness(), v1::CATALOG_FRESHNESS_UNKNOWN);
   EXPECT_EQ(feeds[2].freshness(), v1::CATALOG_FRESHNESS_CURRENT);
 }
 
-TEST_F(CatalogFeedTest, APacedFollowerGetsOnePartPerAnswerWhileTheCatalogChanges) {
+TEST_F(CatalogFeedTest, AFollowerGetsOnePartPerAnswerWhileTheCatalogChanges) {
   CatalogFeed::Options small = options(true);
   small.snapshot_changes = 10;
   CatalogFeed feed(small, state_, output_);
   for (int i = 0; i < 45; ++i) add_queue(feed);
-  feed.follow(peer_, {}, /*paced=*/true);
+  feed.follow(peer_, {});
   CatalogState loaded;
   for (int part = 1; part <= 5; ++part) {
     for (int i = 0; i < 3; ++i) feed.end_iteration();
-    EXPECT_FALSE(feed.has_pending_work());
     const auto feeds = take(peer_);
     ASSERT_EQ(feeds.size(), 1u);
     EXPECT_EQ(feeds[0].snapshot_end(), part == 5);
     EXPECT_EQ(feeds[0].freshness(), v1::CATALOG_FRESHNESS_UNKNOWN);
     loaded.load(feeds[0].entries(0), CatalogState());
     if (part == 1) add_queue(feed);
-    if (part == 2) feed.follow(peer_, {}, /*paced=*/true);  // must not restart the snapshot
+    if (part == 2) feed.follow(peer_, {});  // must not restart the snapshot
     feed.on_applied(peer_, loaded.index());
   }
   EXPECT_EQ(loaded.queue_count(), 45u);

@@ -180,6 +180,17 @@ RC_GTEST_PROP(CatalogProperty, LeaderMatchesModelAndFollowersMatchLeader, ()) {
 
   Model model;
   std::map<PeerId, FeedReader> readers;
+  // Sends the feed's next messages and answers them. Returns false if there were none.
+  const auto exchange_messages = [&] {
+    feed.end_iteration();
+    bool has_sent = false;
+    for (auto& [peer, reader] : readers) {
+      has_sent |= !output.feeds[peer].empty();
+      reader.take(output.feeds[peer]);
+      feed.on_applied(peer, reader.state.index());
+    }
+    return has_sent;
+  };
   std::uint64_t committed_to = 0;
   const int iterations = *rc::gen::inRange(1, 40);
   for (int iteration = 0; iteration < iterations; ++iteration) {
@@ -199,16 +210,12 @@ RC_GTEST_PROP(CatalogProperty, LeaderMatchesModelAndFollowersMatchLeader, ()) {
       const PeerId peer(*rc::gen::inRange<std::uint64_t>(1, 4));
       feed.follow(peer, readers[peer].state.position());
     }
-    feed.end_iteration();
-    for (auto& [peer, reader] : readers) reader.take(output.feeds[peer]);
+    exchange_messages();
   }
   leader.on_committed(log.last_index());
-  do {
-    feed.end_iteration();
-  } while (feed.has_pending_work());
+  while (exchange_messages()) continue;
   check_equal(model, committed);
   for (auto& [peer, reader] : readers) {
-    reader.take(output.feeds[peer]);
     RC_ASSERT(text_of(reader.state) == text_of(committed));
     RC_ASSERT(reader.state.index() == committed.index());
   }
