@@ -58,7 +58,7 @@ class Link {
   }
   /// Returns true if a round trip takes longer than a heartbeat interval, which means that frames
   /// are queued in one direction or both. A missing reply is then no reason to give up. Always
-  /// false if the peer is too old to acknowledge frames.
+  /// false before the first acknowledgement, so a slow handshake does not count.
   bool congested(TimePoint now) const {
     return now < congested_until_ || acknowledgement_late(now);
   }

@@ -80,7 +80,7 @@ void ConnectionFences::send_barrier(const v1::Fence& fence, bool needs_leader, T
     if (has_timed_out && time_.now < deadline)
       return send_barrier(fence, needs_leader, deadline, done);
     if (has_timed_out || code == Code::kStaleEpoch) return done(outcome.error());
-    // A leader that refuses the barrier accepts no changes, or is too old to know about fences.
+    // A leader that refuses the barrier accepts no changes.
     if (outcome.has_error()) return done({});
     parts_.catalog.when_reached(CatalogIndex(outcome.index()), deadline, [done](bool reached) {
       done(reached ? v1::Error()

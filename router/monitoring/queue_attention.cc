@@ -108,11 +108,7 @@ void QueueAttention::diagnose_step(const RouterPeers::Replies& replies) {
     v1::ConsumerDescription holder;
     for (const auto& [router, reply] : replies) {
       const auto& holders = reply.list_consumers_ok().consumers();
-      if (position >= holders.size()) {
-        scan_.partial = true;  // an older router does not know the query
-      } else {
-        add_holder(router, holders[position], holder);
-      }
+      if (position < holders.size()) add_holder(router, holders[position], holder);
     }
     record(queue, holder);
     ++position;

@@ -243,16 +243,14 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
 
 void ClusterReport::add_versions(v1::ClusterStatusOk& status) const {
   auto& versions = *status.mutable_member_versions();
-  const auto add = [&versions](const std::string& member, const std::string& version) {
-    versions[member] = version.empty() ? "a build before 1.0.0" : version;
-  };
   for (const auto& [id, node] : nodes_.all()) {
     const std::string version = node->channel->node_version();
-    if (node->up || !version.empty()) add(id, version);
+    if (!version.empty()) versions[id] = version;
     if (!node->up) continue;
-    for (const auto& [router, reported] : node->state.router_versions()) add(router, reported);
+    for (const auto& [router, reported] : node->state.router_versions())
+      versions[router] = reported;
   }
-  add(router_id_, member_version());
+  versions[router_id_] = member_version();
 }
 
 void ClusterReport::add_shards(v1::ClusterStatusOk& status) const {

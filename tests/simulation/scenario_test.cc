@@ -520,7 +520,6 @@ TEST(Scenario, 20_WallClocksDifferAndJump) {
   });
 }
 
-// A node without the replication settings behaves like a version that lacks the feature.
 TEST(Scenario, 21_ReplicationWaitsForTheLastNode) {
   Scenario::play({.nodes = 3, .factor = 3, .converts = true}, [](Scenario& s) {
     s.cluster().configure_replication();

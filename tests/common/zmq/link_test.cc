@@ -61,7 +61,7 @@ TEST(Link, IsCongestedWhileAcknowledgementsAreLate) {
   Link link(7, seconds(10), clock.now());
   link.stamp(clock.now());
   clock.advance(seconds(11));
-  EXPECT_FALSE(link.congested(clock.now())) << "an old peer acknowledges nothing";
+  EXPECT_FALSE(link.congested(clock.now())) << "the handshake does not count";
   link.on_acknowledged(1, clock.now());
   link.stamp(clock.now());
   clock.advance(seconds(9));
