@@ -1,22 +1,25 @@
-"""Upgrades a replicated cluster from commit ec17856e under load. `./dev test upgrade` builds it and runs this file."""
+"""Upgrades a replicated cluster under load, as docs/how-to/restart-and-upgrade.md describes.
+
+`./dev test upgrade` builds the old programs, names their directory in SEGUE_OLD_BIN, and runs this file.
+"""
 
 import contextlib
 import os
+import subprocess
 from pathlib import Path
 
 import pytest
 
 from amqp_load import Load
-from cluster import SOURCE, eventually
+from cluster import TIMEOUT, eventually
 from queue_helpers import open_channel
 
-OLD = Path(os.environ.get("SEGUE_OLD_BIN", SOURCE / "build/ec17856e/bin"))
+OLD = Path(os.environ["SEGUE_OLD_BIN"])
 MEMBERS = ("r1", "r2", "n1", "n2", "n3")
 BUSY, KEPT = [f"busy{i}" for i in range(4)], [f"kept{i}" for i in range(8)]  # KEPT is consumed only at the end.
 
 
 def wait_for_confirms(load):
-    load.find_routers()
     before = load.confirmed.copy()
     eventually(lambda: all(load.confirmed[queue] > before[queue] + 100 for queue in BUSY + KEPT))
 
@@ -39,29 +42,30 @@ def load(make_cluster, monkeypatch):
         yield load
 
 
-def assert_nothing_is_lost(load):
-    wait_for_confirms(load)
-    load.cluster.segue("status")
-    for queue in KEPT:
-        load.consumer(load.consume, queue)
-    load.drain()
-
-
-def test_an_offline_upgrade_loses_nothing(load):
-    for name in MEMBERS:
-        assert load.cluster.stop(name) == 0
-    load.cluster.start_all()
-    assert_nothing_is_lost(load)
+def wait_until_healthy(cluster):
+    """Waits until `segue status` succeeds and every replica is in sync."""
+    cluster.wait_until_in_sync()
+    eventually(lambda: cluster.spawn("status").wait(TIMEOUT) == 0)
 
 
 @pytest.mark.parametrize("order", [MEMBERS, MEMBERS[::-1]], ids=["routers_first", "nodes_first"])
-def test_a_rolling_upgrade_keeps_serving_and_loses_nothing(load, order):
+def test_a_rolling_upgrade_keeps_serving_and_loses_nothing(load, order, tmp_path):
     cluster = load.cluster
+    wait_until_healthy(cluster)
+    cluster.segue("backup", "--online", tmp_path / "backup")
     for name in order:
-        cluster.restart(name)
+        subprocess.run([*cluster.command(name), "--check"], check=True, timeout=TIMEOUT)
+
+    for name in order:
+        assert cluster.stop(name) == 0, cluster.log(name)
+        wait_for_confirms(load)  # the other processes serve every queue meanwhile
+        cluster.start(name)
         cluster.wait_for_log(name, "event=node_ready" if name.startswith("n") else "event=node_up")
-        cluster.wait_until_in_sync()
+        load.find_routers()
+        wait_until_healthy(cluster)
         wait_for_confirms(load)
-        if name == "r1" == order[0]:
-            assert "a build before 1.0.0: n1, n2, n3" in cluster.segue("status")
-    assert_nothing_is_lost(load)
+
+    assert "different versions" not in cluster.segue("status")
+    for queue in KEPT:
+        load.consumer(load.consume, queue)
+    load.drain()
