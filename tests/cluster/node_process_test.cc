@@ -311,7 +311,14 @@ TEST_F(NodeProcess, PersistsManyPipelinedDeclares) {
   ASSERT_TRUE(router.send(follow));
   std::set<std::string> names;
   std::size_t seen = 0;
+  int answered = 0;
   EXPECT_TRUE(router.wait([&] {
+    // The node sends the next part of the catalog only after an answer.
+    for (; answered < router.feeds; ++answered) {
+      v1::PeerFrame answer;
+      answer.mutable_catalog_applied();
+      EXPECT_TRUE(router.send(answer));
+    }
     for (; seen < router.entries.size(); ++seen) {
       for (const v1::CatalogChange& change : router.entries[seen].changes()) {
         if (change.has_queue_created()) names.insert(change.queue_created().name());
