@@ -58,7 +58,7 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   options.checkpoint_interval = config.storage.checkpoint_interval;
   options.producer_window = config.timeouts.producer_deduplication;
   options.durability_sync = config.durability.sync;
-  options.qos0_queue_bytes = config.mqtt.qos0_queue_bytes;
+  options.best_effort_queue_bytes = config.mqtt.qos0_queue_bytes;
   options.routers = config.routers.size();
   options.router_absence = config.timeouts.router_absence;
   // Keep dead-letter batches well below the max frame size, so that each also fits in one

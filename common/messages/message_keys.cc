@@ -29,9 +29,9 @@ MessageKeys::Key MessageKeys::find(const KeySource& source) {
   return after != index_.begin() && std::prev(after)->source == id ? std::prev(after)->key : Key();
 }
 
-bool MessageKeys::is_mqtt_qos0() {
-  if (!is_mqtt_qos0_) is_mqtt_qos0_ = segue::is_mqtt_qos0(header_);
-  return *is_mqtt_qos0_;
+bool MessageKeys::is_best_effort() {
+  if (!is_best_effort_) is_best_effort_ = is_mqtt_qos0(header_);
+  return *is_best_effort_;
 }
 
 void MessageKeys::build_index() {

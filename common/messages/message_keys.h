@@ -25,8 +25,9 @@ class MessageKeys {
   explicit MessageKeys(std::string_view header) : header_(header) {}
 
   Key find(const KeySource& source);
-  /// Returns is_mqtt_qos0() of the header, which is scanned only once.
-  bool is_mqtt_qos0();
+  /// Returns true if the publisher allows a queue to drop the message, as MQTT's QoS 0 does. Scans
+  /// the header only once.
+  bool is_best_effort();
 
  private:
   struct Entry {
@@ -38,7 +39,7 @@ class MessageKeys {
 
   std::string_view header_;
   std::uint64_t lookups_ = 0;
-  std::optional<bool> is_mqtt_qos0_;
+  std::optional<bool> is_best_effort_;
   std::vector<Entry> index_;  // sorted by source
 };
 

@@ -49,7 +49,7 @@ void RouteWalk::remove_duplicates() {
   distinct_ = 0;
   for (const Destination& next : destinations_) {
     if (distinct_ > 0 && destinations_[distinct_ - 1].queue == next.queue) {
-      destinations_[distinct_ - 1].is_qos0 &= next.is_qos0;
+      destinations_[distinct_ - 1].is_best_effort &= next.is_best_effort;
     } else {
       destinations_[distinct_++] = next;
     }
@@ -119,7 +119,7 @@ void CompiledExchanges::step(const RoutedMessage& message, RouteWalk& walk, Rout
     if (walk.max_hops_ > 0) record_hops(*exchange, walk);
     for (const RouteTarget target : targets_) {
       if (target.is_queue()) {
-        walk.destinations_.push_back({target.queue(), visit.second, target.is_qos0()});
+        walk.destinations_.push_back({target.queue(), visit.second, target.is_best_effort()});
       } else {
         walk.visit(target.exchange(), visit.second);
       }
@@ -231,7 +231,7 @@ void CompiledExchanges::bind(ExchangeNumber number, Exchange& exchange,
   if (to_queue && (queue = state_.find_queue(binding.vhost(), binding.queue())) == nullptr) return;
   RouteTarget target = to_queue ? RouteTarget(QueueId(queue->id()))
                                 : RouteTarget(number_of({binding.vhost(), binding.to_exchange()}));
-  if (is_qos0_subscription(binding)) target.set_qos0();
+  if (is_qos0_subscription(binding)) target.set_best_effort();
   const Status bound = exchange.router->bind({BindingNumber(binding.number()), target,
                                               to_queue ? binding.queue() : binding.to_exchange(),
                                               binding.routing_key(), binding.arguments()});

@@ -22,8 +22,9 @@ struct Destination {
   QueueId queue;
   /// True if every path to the queue passes a delayed exchange, so that `x-delay` applies.
   bool delayed = false;
-  /// True if every binding that has selected the queue stores an MQTT subscription with QoS 0.
-  bool is_qos0 = false;
+  /// True if every binding that has selected the queue is best effort, as an MQTT subscription with
+  /// QoS 0 is. The queue may then drop the message.
+  bool is_best_effort = false;
 
   // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
   auto operator<=>(const Destination&) const = default;

@@ -19,17 +19,17 @@ class RouteTarget {
   constexpr RouteTarget(ExchangeNumber exchange) : value_(kExchange | exchange.value) {}
 
   constexpr bool is_queue() const { return (value_ & kExchange) == 0; }
-  constexpr QueueId queue() const { return QueueId(value_ & ~kQos0); }
-  /// Marks the target of a binding that stores an MQTT subscription with QoS 0. Requires a queue.
-  constexpr void set_qos0() { value_ |= kQos0; }
-  constexpr bool is_qos0() const { return (value_ & kQos0) != 0; }
+  constexpr QueueId queue() const { return QueueId(value_ & ~kBestEffort); }
+  /// Marks the target of a best-effort binding (see Destination). Requires a queue.
+  constexpr void set_best_effort() { value_ |= kBestEffort; }
+  constexpr bool is_best_effort() const { return (value_ & kBestEffort) != 0; }
   constexpr ExchangeNumber exchange() const { return ExchangeNumber(value_ & ~kExchange); }
   // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
   constexpr auto operator<=>(const RouteTarget&) const = default;
 
  private:
   static constexpr std::uint64_t kExchange = std::uint64_t{1} << 63;
-  static constexpr std::uint64_t kQos0 = std::uint64_t{1} << 62;
+  static constexpr std::uint64_t kBestEffort = std::uint64_t{1} << 62;
 
   std::uint64_t value_;
 };

@@ -12,6 +12,7 @@
 #include "common/catalog/partitions.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
+#include "common/rules/queue_kind.h"
 #include "common/rules/queue_policies.h"
 
 namespace segue {

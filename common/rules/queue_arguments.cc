@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <bit>
 
-#include "common/names/mqtt_names.h"
 #include "common/text/parse_integer.h"
 
 namespace segue {
@@ -149,12 +148,6 @@ bool is_quorum(const v1::QueueDefinition& definition) {
 
 bool is_stream(const v1::QueueDefinition& definition) {
   return queue_type(definition) == kStreamType;
-}
-
-bool forbids_partitions(const v1::QueueDefinition& definition) {
-  return definition.exclusive() || definition.auto_delete() ||
-         is_set(definition, kSingleActiveConsumer) || is_set(definition, kLastValue) ||
-         is_mqtt_session_queue(definition.name());
 }
 
 bool suits_type(const v1::QueueDefinition& definition, const QueueArgument& argument) {

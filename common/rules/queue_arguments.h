@@ -157,8 +157,6 @@ std::string text_of(const v1::QueueDefinition& definition, const QueueArgument& 
 std::string_view queue_type(const v1::QueueDefinition& definition);
 bool is_quorum(const v1::QueueDefinition& definition);
 bool is_stream(const v1::QueueDefinition& definition);
-/// Returns true if the queue is of a kind that can have only one consumer, owner or key index.
-bool forbids_partitions(const v1::QueueDefinition& definition);
 /// Returns false if `argument` is only for streams and the queue is none, or the reverse.
 bool suits_type(const v1::QueueDefinition& definition, const QueueArgument& argument);
 /// Returns the delivery limit that the argument sets, or else the queue's default, if it has one.

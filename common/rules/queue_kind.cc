@@ -4,6 +4,7 @@
 
 #include <string_view>
 
+#include "common/names/mqtt_names.h"
 #include "common/rules/queue_arguments.h"
 
 namespace segue {
@@ -28,9 +29,24 @@ QueueKind::Order winning_order(const v1::QueueDefinition& queue, QueueKind::Rete
 
 }  // namespace
 
+QueueTraits traits_of(const v1::QueueDefinition& queue) {
+  // MQTT requires one order for a session, and allows a redelivery only after a reconnect.
+  const bool is_session = is_mqtt_session_queue(queue.name());
+  return {.is_never_partitioned = is_session || queue.exclusive() || queue.auto_delete(),
+          .drops_best_effort = is_session,
+          .keeps_strict_order = is_session,
+          .receives_repeats = is_session};
+}
+
+bool forbids_partitions(const v1::QueueDefinition& queue) {
+  return traits_of(queue).is_never_partitioned || is_set(queue, kSingleActiveConsumer) ||
+         is_set(queue, kLastValue);
+}
+
 KindDecision decide_kind(const v1::QueueDefinition& queue) {
   KindDecision decision;
   QueueKind& kind = decision.kind;
+  kind.traits = traits_of(queue);
   kind.retention = requested_retention(queue);
   kind.order = winning_order(queue, kind.retention);
   kind.max_priority = static_cast<std::uint8_t>(

@@ -10,6 +10,20 @@ namespace segue {
 
 struct QueueArgument;
 
+/// The properties of a queue that no argument or policy can change. The node and the router's
+/// message paths test these, so that they need not know which protocol has declared the queue.
+struct QueueTraits {
+  bool is_never_partitioned : 1 = false;
+  /// Drops new best-effort messages while its backlog exceeds mqtt.qos0_queue_bytes.
+  bool drops_best_effort : 1 = false;
+  /// Ignores the policy keys that would reorder its messages or redeliver them on a timer.
+  bool keeps_strict_order : 1 = false;
+  /// Gets the repetitions of retained messages. See v1::MqttProperties::repeats_since.
+  bool receives_repeats : 1 = false;
+
+  bool operator==(const QueueTraits&) const = default;
+};
+
 /// The order in which a queue delivers its messages, and which messages it keeps.
 struct QueueKind {
   enum class Order : std::uint8_t {
@@ -29,6 +43,7 @@ struct QueueKind {
   Order order = Order::kFifo;
   Retention retention = Retention::kUnsettled;
   std::uint8_t max_priority = 0;  // 1 for kQuorumPriorities, and 0 for an order without priorities
+  QueueTraits traits = {};
 
   bool has_quorum_priorities() const { return order == Order::kQuorumPriorities; }
   bool is_fair() const { return order == Order::kFairKeys || order == Order::kFairGroups; }
@@ -46,6 +61,12 @@ struct KindDecision {
   /// Why a declare with these arguments is refused. Empty if it sets no excluded argument.
   std::string clash;
 };
+
+/// Returns the traits of decide_kind(), without the cost of reading the queue's arguments.
+QueueTraits traits_of(const v1::QueueDefinition& queue);
+
+/// Returns true if the queue's traits or its arguments rule out partitions.
+bool forbids_partitions(const v1::QueueDefinition& queue);
 
 /// Derives a queue's kind from its arguments, which may include those from its policies. Settles
 /// the clashes between them.

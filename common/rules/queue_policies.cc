@@ -9,7 +9,6 @@
 
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"
-#include "common/names/mqtt_names.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
@@ -210,8 +209,7 @@ void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& d
   };
   if (!has(kDeadLetterExchange)) drop(kDeadLetterRoutingKey);
   if (queue.had_exclusive_consumer()) drop(kPartitions);
-  // MQTT requires one order, and allows a redelivery only after a reconnect.
-  if (is_mqtt_session_queue(queue.name())) {
+  if (traits_of(queue).keeps_strict_order) {
     for (const QueueArgument* reordering :
          {&kFair, &kMessageGroups, &kRetryDelay, &kDelayedRetryType, &kConsumerTimeout})
       drop(*reordering);

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "common/catalog/partitions.h"
-#include "common/names/mqtt_names.h"
 #include "common/rules/queue_arguments.h"
+#include "common/rules/queue_kind.h"
 #include "common/rules/queue_policies.h"
 #include "node/shards/host/host_statistics.h"
 
@@ -81,9 +81,7 @@ std::string PartitionKeeper::refusal(QueueId id) const {
 
 Step PartitionKeeper::advance(QueueId id, Exclusive& exclusive, TimePoint now) {
   const v1::QueueDefinition* const queue = catalog_.state().find_queue(id);
-  // Temporary queues, such as those for direct replies, and MQTT sessions never have partitions.
-  if (queue == nullptr || queue->had_exclusive_consumer() || queue->exclusive() ||
-      queue->auto_delete() || is_mqtt_session_queue(queue->name()))
+  if (queue == nullptr || queue->had_exclusive_consumer() || traits_of(*queue).is_never_partitioned)
     return Step::kDone;
   v1::PartitionOp report;
   report.set_queue_id(id.value);

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "common/base/check.h"
-#include "common/names/mqtt_names.h"
 #include "node/queues/messages/lane_split.h"
 #include "node/shards/overflow.h"
 
@@ -38,20 +37,22 @@ std::size_t EnqueuePlan::quota_room(const Queue& queue) const {
   return is_empty ? 1 : 0;
 }
 
-bool EnqueuePlan::drop_qos0(Queue& queue, const v1::QueueTarget& target, Positions& positions) {
-  if (!from_client_ || !is_mqtt_session_queue(queue.name)) return true;
+bool EnqueuePlan::drop_best_effort(Queue& queue, const v1::QueueTarget& target,
+                                   Positions& positions) {
+  if (!from_client_ || !queue.settings.kind.traits.drops_best_effort) return true;
   // The headers of the waiting messages are taken to be like those of the new ones.
   const std::uint64_t held = queue.ready_bytes() + queue.ready() * batch_->overhead_per_message();
-  if (held <= context_.qos0_queue_bytes) return true;
+  if (held <= context_.best_effort_queue_bytes) return true;
   const std::size_t earlier = dropped_.size();
   Positions kept;
   const std::size_t count = positions.empty() ? batch_->count() : positions.size();
   for (std::uint32_t i = 0; i < count; ++i) {
     const std::uint32_t position = positions.empty() ? i : positions[i];
-    const bool is_qos0 = target.is_all_qos0() ||
-                         std::ranges::binary_search(target.qos0_messages(), position) ||
-                         keys_.of(position).is_mqtt_qos0();
-    (is_qos0 ? dropped_ : kept).push_back(position);
+    const bool is_best_effort =
+        target.is_all_best_effort() ||
+        std::ranges::binary_search(target.best_effort_messages(), position) ||
+        keys_.of(position).is_best_effort();
+    (is_best_effort ? dropped_ : kept).push_back(position);
   }
   const auto dropped = std::span(dropped_).subspan(earlier);
   if (dropped.empty()) return true;

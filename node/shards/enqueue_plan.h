@@ -36,9 +36,9 @@ class EnqueuePlan {
   /// Adds messages for the queue `queue` to the plan. Drops duplicates, sets delayed messages
   /// aside, and refuses messages that exceed a reject-publish limit or quota_room().
   void offer(Queue& queue, Positions positions);
-  /// Drops the messages with QoS 0 if `queue` is that of an MQTT session, and is above
-  /// mqtt.qos0_queue_bytes. Removes them from `positions`, and returns false if none remain.
-  bool drop_qos0(Queue& queue, const v1::QueueTarget& target, Positions& positions);
+  /// Drops the best-effort messages if `queue` has the trait `drops_best_effort` and is above its
+  /// bound. Removes them from `positions`, and returns false if none remain.
+  bool drop_best_effort(Queue& queue, const v1::QueueTarget& target, Positions& positions);
   /// Returns how many of the batch's messages max_bytes allows `queue` to accept. Routers enforce
   /// that limit too late for files, because one small batch can fill thousands of lanes.
   std::size_t quota_room(const Queue& queue) const;
@@ -52,7 +52,7 @@ class EnqueuePlan {
 
   bool has_logged() const { return !logged_.empty(); }
   bool has_transient() const { return !transient_.empty(); }
-  /// Returns true if a queue has dropped a message as a duplicate, or in drop_qos0().
+  /// Returns true if a queue has dropped a message as a duplicate, or in drop_best_effort().
   bool has_dropped() const { return !dropped_.empty(); }
   /// Returns true if a logged queue dropped a message as a duplicate.
   bool has_logged_duplicates() const { return logged_duplicates_; }

@@ -40,7 +40,7 @@ struct ShardContext {
   /// Replaces `ack_delay` in a replicated shard, where a write costs a sync on every replica.
   Duration replicated_ack_delay{};
   /// The setting mqtt.qos0_queue_bytes.
-  std::uint64_t qos0_queue_bytes = UINT64_MAX;
+  std::uint64_t best_effort_queue_bytes = UINT64_MAX;
   /// Increases before the proposed commands are written or sent to the followers.
   std::uint64_t write_number = 1;
 };

@@ -143,7 +143,7 @@ Status ShardPublisher::add_target(const v1::QueueTarget& target, Work& work) {
     work.plan.refuse_as_sealed(QueueId{target.queue_id()}, positions);
   } else if (work.overtakes || (work.multiplies && !admit_copies(*queue, *work.checked.batch))) {
     work.plan.refuse(*queue, positions);
-  } else if (work.plan.drop_qos0(*queue, target, positions)) {
+  } else if (work.plan.drop_best_effort(*queue, target, positions)) {
     work.plan.offer(*queue, std::move(positions));
   }
   return {};

@@ -28,7 +28,7 @@ struct Route {
     ShardId shard;
     // See Destination.
     bool delayed = false;
-    bool is_qos0 = false;
+    bool is_best_effort = false;
     bool operator==(const Target&) const = default;
   };
 

@@ -7,11 +7,11 @@
 #include <utility>
 
 #include "common/base/utf8.h"
-#include "common/names/mqtt_names.h"
 #include "common/names/reply_queue.h"
 #include "common/proto_helpers/listing.h"
 #include "common/routing/topic_trie.h"
 #include "common/rules/catalog_checks.h"
+#include "common/rules/queue_kind.h"
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
@@ -222,7 +222,7 @@ Step BatchRouter::route_header(IncomingBatch& incoming, HeaderRoute& header) {
   }
   if (step == Step::kRetryLater) return step;
   if (parsed_header_.properties().mqtt().repeats_since() != 0)
-    header.route = sessions_in(*header.route);
+    header.route = repeat_route(*header.route);
   if (auto refusal = refusal_of(incoming, header)) header.route = std::move(refusal);
   changed |= apply_delay(incoming, header);
   if (changed) incoming.replacements[incoming.headers.size()] = parsed_header_.SerializeAsString();
@@ -244,11 +244,12 @@ std::shared_ptr<const Route> BatchRouter::refusal_of(IncomingBatch& incoming,
   return quota_.refusal_of(incoming, parsed_header_, *header.route);
 }
 
-std::shared_ptr<const Route> BatchRouter::sessions_in(const Route& route) {
+std::shared_ptr<const Route> BatchRouter::repeat_route(const Route& route) {
   context_.budget.spend(kFilteredTargetWork * route.targets.size());
   auto part = std::make_shared<Route>(route);
   std::erase_if(part->targets, [this](const Route::Target& target) {
-    return !is_mqtt_session_queue(context_.catalog.queue_name(target.queue));
+    const v1::QueueDefinition* const queue = context_.catalog.state().find_queue(target.queue);
+    return queue == nullptr || !traits_of(*queue).receives_repeats;
   });
   part->count_shards();
   return part;

@@ -38,8 +38,8 @@ class BatchRouter {
   bool apply_delay(IncomingBatch& incoming, HeaderRoute& header);
   /// Returns the rejection that the state of this router or of the virtual host calls for, or null.
   std::shared_ptr<const Route> refusal_of(IncomingBatch& incoming, const HeaderRoute& header) const;
-  /// Returns the part of `route` that leads to the queues of MQTT sessions.
-  std::shared_ptr<const Route> sessions_in(const Route& route);
+  /// Returns the part of `route` that leads to queues with the trait `receives_repeats`.
+  std::shared_ptr<const Route> repeat_route(const Route& route);
   /// Edits parsed_header_ for storage. Returns true if it changed.
   bool rewrite_header(Session& session, HeaderRoute& header);
 

@@ -19,7 +19,7 @@ void add_target(PartBuilder& building, const Route::Target& target, std::uint32_
   const auto [found, added] = building.target_of.try_emplace(target.queue, targets.size());
   if (added) targets.emplace_back().set_queue_id(target.queue.value);
   targets[found->second].add_messages(position);
-  if (target.is_qos0) targets[found->second].add_qos0_messages(position);
+  if (target.is_best_effort) targets[found->second].add_best_effort_messages(position);
 }
 
 void add_message(std::map<ShardId, PartBuilder>& parts, const Route& route, std::uint32_t message) {
@@ -47,7 +47,7 @@ std::vector<ShardPart> split_uniform(const Route& route) {
     }
     v1::QueueTarget& added = parts.back().targets.emplace_back();
     added.set_queue_id(target.queue.value);
-    added.set_is_all_qos0(target.is_qos0);
+    added.set_is_all_best_effort(target.is_best_effort);
   }
   return parts;
 }
@@ -65,8 +65,8 @@ std::vector<ShardPart> split_by_shard(const std::vector<const Route*>& routes, s
   for (auto& [shard, entry] : building) {
     const std::size_t count = entry.part.positions.size();
     for (v1::QueueTarget& target : entry.part.targets) {
-      target.set_is_all_qos0(target.qos0_messages_size() == target.messages_size());
-      if (target.is_all_qos0()) target.clear_qos0_messages();
+      target.set_is_all_best_effort(target.best_effort_messages_size() == target.messages_size());
+      if (target.is_all_best_effort()) target.clear_best_effort_messages();
       if (static_cast<std::size_t>(target.messages_size()) == count) target.clear_messages();
     }
     if (count == batch_count) entry.part.positions.clear();

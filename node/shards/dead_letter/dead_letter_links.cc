@@ -135,7 +135,7 @@ Step DeadLetterLinks::route(std::string_view vhost, const v1::MessageHeader& hea
     return Step::kRetryLater;
   std::string serialized;
   std::optional<MessageKeys> keys;
-  for (const auto& [id, delayed, is_qos0] : walk.destinations()) {
+  for (const auto& [id, delayed, is_best_effort] : walk.destinations()) {
     const v1::QueueDefinition* queue = catalog_.find_queue(id);
     if (queue == nullptr) continue;
     if (!is_partitioned(*queue)) {

@@ -83,7 +83,7 @@ struct DiskBackedParts {
                 options.first_dead_number,
                 options.ack_delay,
                 options.replicated_ack_delay,
-                options.qos0_queue_bytes},
+                options.best_effort_queue_bytes},
         damage(disk, queues, shards),
         read_ahead(damage, queues, shards, memory, log),
         streams(damage, queues, memory, clock, log),

@@ -64,7 +64,7 @@ class MemoryDataCenter {
     /// See ShardContext.
     Duration ack_delay{};
     Duration replicated_ack_delay{};
-    std::uint64_t qos0_queue_bytes = UINT64_MAX;
+    std::uint64_t best_effort_queue_bytes = UINT64_MAX;
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
 
     /// Returns how many bytes the WAL may grow before a checkpoint starts.

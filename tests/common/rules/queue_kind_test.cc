@@ -5,6 +5,7 @@
 #include <set>
 #include <string_view>
 
+#include "common/names/mqtt_names.h"
 #include "common/rules/queue_arguments.h"
 
 namespace segue {
@@ -60,6 +61,34 @@ TEST(QueueKind, FollowsFromTheArguments) {
     EXPECT_EQ(Set(decision.excluded.begin(), decision.excluded.end()), row.excluded);
     EXPECT_EQ(decision.clash.empty(), row.clash.empty());
     EXPECT_TRUE(decision.clash.starts_with(row.clash)) << decision.clash;
+  }
+}
+
+TEST(QueueKind, TheQueueOfAnMqttSessionHasAllTraits) {
+  v1::QueueDefinition queue;
+  queue.set_name(session_queue_name("pump-7"));
+  const QueueTraits traits = decide_kind(queue).kind.traits;
+  EXPECT_TRUE(traits.is_never_partitioned);
+  EXPECT_TRUE(traits.drops_best_effort);
+  EXPECT_TRUE(traits.keeps_strict_order);
+  EXPECT_TRUE(traits.receives_repeats);
+  EXPECT_TRUE(forbids_partitions(queue));
+}
+
+TEST(QueueKind, TheQueueOfASharedSubscriptionIsOrdinary) {
+  v1::QueueDefinition queue;
+  queue.set_name(std::string(kMqttSharePrefix) + "workers/jobs");
+  EXPECT_EQ(decide_kind(queue).kind, QueueKind());
+  EXPECT_FALSE(forbids_partitions(queue));
+}
+
+TEST(QueueKind, ATemporaryQueueIsNeverPartitioned) {
+  for (const bool is_exclusive : {false, true}) {
+    v1::QueueDefinition queue;
+    queue.set_exclusive(is_exclusive);
+    queue.set_auto_delete(!is_exclusive);
+    EXPECT_EQ(traits_of(queue), QueueTraits{.is_never_partitioned = true});
+    EXPECT_TRUE(forbids_partitions(queue));
   }
 }
 
