@@ -52,6 +52,12 @@ for top in "${!dependencies[@]}"; do
       END { exit failed }' >&2 || failed=1
 done
 
+# The node and the message paths must not recognize MQTT's queues by their names.
+if grep -rn '^#include "common/names/mqtt_names.h"' node router/publish router/delivery >&2; then
+  echo 'these files must not include mqtt_names.h; use QueueTraits in common/rules/queue_kind.h instead' >&2
+  failed=1
+fi
+
 # tsort reads pairs of a script and its import, and prints the members of any cycle.
 if ! (cd router/console && grep -o "'\./[^']*\.js'" -- *.js) | sed "s|:'\./| |; s|'$||" | tsort >/dev/null; then
   echo 'router/console: these scripts import each other; move what they share to a script of its own' >&2
