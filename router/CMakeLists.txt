@@ -1,6 +1,7 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order, and that no protocol includes another.
 set(layers base nodes flow session catalog audit login publish delivery memory monitoring requests core wire
-           rabbitmq protocols/* api)
+           rabbitmq protocols/mqtt/codec protocols/mqtt/session protocols/mqtt/publish protocols/mqtt/delivery
+           protocols/* api)
 
 segue_library(segue_router_core LIBRARIES segue_common segue_http_client segue_service COLD audit login monitoring requests api)
 

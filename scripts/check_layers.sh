@@ -4,6 +4,7 @@
 # A top-level folder may include the folders listed in `dependencies`. Its CMakeLists.txt lists its own subfolders as
 # `layers`, and each of them may include itself and the ones before it. The files directly in the top-level folder
 # form the highest layer. A layer "parent/*" stands for all subfolders of parent, which must not include each other.
+# Their own subfolders are listed before it.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -34,6 +35,20 @@ for top in "${!dependencies[@]}"; do
         sub(/[^\/]*$/, "*", parent)
         return (parent in rank) ? rank[parent] : (layer in rank) ? rank[layer] : 0
       }
+      # Returns the folder that contains `layer` and that a "parent/*" stands for, or "".
+      function sibling_of(layer, pattern) {
+        do {
+          pattern = layer
+          sub(/[^\/]*$/, "*", pattern)
+          if (pattern in rank) return layer
+        } while (sub(/\/[^\/]*$/, "", layer))
+        return ""
+      }
+      function are_siblings(one, other) {
+        one = sibling_of(one)
+        other = sibling_of(other)
+        return one != other && rank_of(one) == rank_of(other)
+      }
       function report(problem) { printf "%s:%d: %s\n", $1, $2, problem; failed = 1 }
       BEGIN { for (i = split(layers, names, " "); i > 0; i--) rank[names[i]] = i }
       {
@@ -45,7 +60,7 @@ for top in "${!dependencies[@]}"; do
             report(top "/ must not include " $4)
         } else if (rank_of(layer_of($4)) > rank_of(layer_of($1))) {
           report($4 " is in a higher layer")
-        } else if (rank_of(layer_of($4)) == rank_of(layer_of($1)) && layer_of($4) != layer_of($1)) {
+        } else if (are_siblings(layer_of($4), layer_of($1))) {
           report($4 " is in a sibling folder; move what both need to a lower layer")
         }
       }

@@ -7,8 +7,8 @@
 
 #include "common/base/check.h"
 #include "common/names/mqtt_topics.h"
-#include "router/protocols/mqtt/messages.h"
-#include "router/protocols/mqtt/packet_writer.h"
+#include "router/protocols/mqtt/codec/messages.h"
+#include "router/protocols/mqtt/codec/packet_writer.h"
 
 namespace {
 

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "router/monitoring/router_peers.h"
-#include "router/protocols/mqtt/wills.h"
+#include "router/protocols/mqtt/publish/wills.h"
 
 namespace segue::router::mqtt {
 

@@ -6,11 +6,11 @@
 #include <optional>
 
 #include "router/protocols/mqtt/client_ids.h"
-#include "router/protocols/mqtt/deliveries.h"
+#include "router/protocols/mqtt/delivery/deliveries.h"
+#include "router/protocols/mqtt/delivery/subscriber.h"
 #include "router/protocols/mqtt/handshake.h"
 #include "router/protocols/mqtt/pings.h"
-#include "router/protocols/mqtt/publisher.h"
-#include "router/protocols/mqtt/subscriber.h"
+#include "router/protocols/mqtt/publish/publisher.h"
 
 namespace segue::router::mqtt {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/rules/catalog_checks.h"
-#include "router/protocols/mqtt/publisher.h"
+#include "router/protocols/mqtt/publish/publisher.h"
 
 namespace segue::router::mqtt {
 

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-#include "router/protocols/mqtt/context.h"
+#include "router/protocols/mqtt/session/context.h"
 
 namespace segue::router::mqtt {
 

@@ -2,7 +2,7 @@
 
 #include <cstdint>
 
-#include "router/protocols/mqtt/context.h"
+#include "router/protocols/mqtt/session/context.h"
 
 namespace segue::router::mqtt {
 

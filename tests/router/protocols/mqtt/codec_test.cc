@@ -2,8 +2,8 @@
 // tests/operations/protocols/test_mqtt_packets.py.
 #include <gtest/gtest.h>
 
-#include "router/protocols/mqtt/messages.h"
-#include "router/protocols/mqtt/packet_writer.h"
+#include "router/protocols/mqtt/codec/messages.h"
+#include "router/protocols/mqtt/codec/packet_writer.h"
 
 namespace segue::router::mqtt {
 namespace {

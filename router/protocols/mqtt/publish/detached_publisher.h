@@ -1,0 +1,58 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "router/protocols/mqtt/publish/message_sender.h"
+
+namespace segue::router::mqtt {
+
+/// Publishes one message on a client's behalf, in a session of its own. It can therefore outlive
+/// the client's connection, and use another producer id. Not thread-safe.
+class Courier final : private SessionLink::Owner {
+ public:
+  struct Job {
+    /// Selects the virtual host, the permissions and the producer epoch.
+    Client client;
+    /// The identity under which shards deduplicate the message. See v1::ShardPublish.
+    std::string producer_id;
+    std::uint64_t first_seq = 1;
+    /// True if the identity is that of an earlier connection, whose other sequence numbers may be
+    /// resent too.
+    bool is_resend = false;
+    /// The internal queue for the message or its retained copy is declared if it is missing.
+    v1::MessageHeader header = {};
+    std::string topic = {};  // only for a retained message
+    std::string body = {};
+  };
+
+  /// Starts the job. Calls `on_work` whenever poll() has work.
+  Courier(Services& services, Job job, std::function<void()> on_work);
+
+  /// Returns the outcome once the job has ended.
+  const std::optional<Outcome>& poll();
+  const Job& job() const { return job_; }
+
+ private:
+  void wake() override { on_work_(); }
+  std::uint64_t memory_bytes() const override { return job_.body.size() + sender_.memory_bytes(); }
+  void declare();
+  void publish();
+
+  Services& services_;
+  const Job job_;
+  const std::function<void()> on_work_;
+  SessionLink link_{services_.core, services_.config.limits, *this};
+  PublishBatches batches_{services_.core, services_.config.limits, link_, job_.first_seq};
+  MessageSender sender_{services_, job_.client, batches_, job_.first_seq};
+  /// Of the message or of its copy, neither of which stops the other. A retryable one prevails.
+  Outcome refusal_;
+  std::optional<Outcome> outcome_;
+};
+
+/// Translates the reason why the session core has closed a session.
+Outcome outcome_of(const v1::Close& close);
+
+}  // namespace segue::router::mqtt
