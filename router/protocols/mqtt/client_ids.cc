@@ -26,11 +26,11 @@ v1::ClientIdClaim claim_of(const Client& client) {
 
 }  // namespace
 
-void ClientIds::claim(Holder& holder) {
-  v1::ClientIdClaim made = claim_of(holder.client());
+void ClientIds::claim(Claimant& claimant) {
+  v1::ClientIdClaim made = claim_of(claimant.client());
   displace(made);
-  holders_.emplace(key_of(holder), &holder);
-  if (holder.awaits_routers()) announce(std::move(made));
+  claimants_.emplace(key_of(claimant), &claimant);
+  if (claimant.awaits_routers()) announce(std::move(made));
 }
 
 void ClientIds::announce(v1::ClientIdClaim claim) {
@@ -38,22 +38,23 @@ void ClientIds::announce(v1::ClientIdClaim claim) {
   if (unannounced_.size() > kMaxUnannouncedClaims) unannounced_.pop_front();
 }
 
-void ClientIds::release(Holder& holder) {
-  const auto [first, end] = holders_.equal_range(key_of(holder));
-  holders_.erase(std::find_if(first, end, [&](const auto& one) { return one.second == &holder; }));
-  wake(key_of(holder));
+void ClientIds::release(Claimant& claimant) {
+  const auto [first, end] = claimants_.equal_range(key_of(claimant));
+  claimants_.erase(
+      std::find_if(first, end, [&](const auto& one) { return one.second == &claimant; }));
+  wake(key_of(claimant));
 }
 
 void ClientIds::on_will_finished(const Client& client) {
   const Key key(client.vhost, client.id);
   // A successor cancels the retries of the will. One at another router repeats its claim.
-  for (auto [entry, end] = holders_.equal_range(key); entry != end; ++entry)
+  for (auto [entry, end] = claimants_.equal_range(key); entry != end; ++entry)
     wills_.on_claim(claim_of(entry->second->client()));
   wake(key);
 }
 
 void ClientIds::wake(const Key& key) {
-  for (auto [entry, end] = holders_.equal_range(key); entry != end; ++entry)
+  for (auto [entry, end] = claimants_.equal_range(key); entry != end; ++entry)
     entry->second->on_id_released();
   if (awaited_.empty()) return;
   auto awaited = awaited_.extract({std::string(key.first), std::string(key.second)});
@@ -61,18 +62,18 @@ void ClientIds::wake(const Key& key) {
     released_.insert(std::move(awaited));
 }
 
-bool ClientIds::has_predecessor(const Holder& holder) const {
-  return must_wait(claim_of(holder.client()));
+bool ClientIds::has_predecessor(const Claimant& claimant) const {
+  return must_wait(claim_of(claimant.client()));
 }
 
 bool ClientIds::must_wait(const v1::ClientIdClaim& claim) const {
-  const auto [first, end] = holders_.equal_range({claim.vhost(), claim.client_id()});
+  const auto [first, end] = claimants_.equal_range({claim.vhost(), claim.client_id()});
   const auto is_displaced = [&](const auto& one) { return displaces(claim, one.second->client()); };
   return std::any_of(first, end, is_displaced) || wills_.is_publishing(claim);
 }
 
 void ClientIds::displace(const v1::ClientIdClaim& claim) {
-  for (auto [entry, end] = holders_.equal_range({claim.vhost(), claim.client_id()}); entry != end;
+  for (auto [entry, end] = claimants_.equal_range({claim.vhost(), claim.client_id()}); entry != end;
        ++entry) {
     if (displaces(claim, entry->second->client())) entry->second->displace(&claim);
   }
@@ -91,7 +92,7 @@ void ClientIds::on_claims(const v1::RouterQuery& query, v1::Reply& reply) {
     ++index;
   }
   for (const v1::ClientIdClaim& id : query.released()) {
-    for (auto [entry, end] = holders_.equal_range({id.vhost(), id.client_id()}); entry != end;
+    for (auto [entry, end] = claimants_.equal_range({id.vhost(), id.client_id()}); entry != end;
          ++entry) {
       if (entry->second->awaits_routers()) announce(claim_of(entry->second->client()));
     }
@@ -99,25 +100,26 @@ void ClientIds::on_claims(const v1::RouterQuery& query, v1::Reply& reply) {
 }
 
 void ClientIds::displace_all() {
-  for (const auto& [key, holder] : holders_) holder->displace(nullptr);
+  for (const auto& [key, claimant] : claimants_) claimant->displace(nullptr);
 }
 
 // ---- announcements
 
-ClientIds::Holder* ClientIds::find_waiting(const v1::ClientIdClaim& claim) const {
-  for (auto [entry, end] = holders_.equal_range({claim.vhost(), claim.client_id()}); entry != end;
+ClientIds::Claimant* ClientIds::find_waiting(const v1::ClientIdClaim& claim) const {
+  for (auto [entry, end] = claimants_.equal_range({claim.vhost(), claim.client_id()}); entry != end;
        ++entry) {
-    Holder& holder = *entry->second;
-    if (holder.client().fence->epoch() == claim.epoch() && holder.awaits_routers()) return &holder;
+    Claimant& claimant = *entry->second;
+    if (claimant.client().fence->epoch() == claim.epoch() && claimant.awaits_routers())
+      return &claimant;
   }
   return nullptr;
 }
 
 void ClientIds::on_tick() {
-  std::set<Holder*> repeated;  // a claim can be listed several times
+  std::set<Claimant*> repeated;  // a claim can be listed several times
   for (v1::ClientIdClaim& claim : std::exchange(to_repeat_, {})) {
-    Holder* const holder = find_waiting(claim);
-    if (holder != nullptr && repeated.insert(holder).second) announce(std::move(claim));
+    Claimant* const claimant = find_waiting(claim);
+    if (claimant != nullptr && repeated.insert(claimant).second) announce(std::move(claim));
   }
 }
 
@@ -155,8 +157,8 @@ void ClientIds::on_replies(const v1::RouterQuery& query, const RouterPeers::Repl
   for (const v1::ClientIdClaim& claim : query.claims()) {
     if (waiting.contains(index++) || is_missing_replies) {
       to_repeat_.push_back(claim);
-    } else if (Holder* const holder = find_waiting(claim)) {
-      holder->on_announced(has_asked_all ? Takeover::kComplete : Takeover::kRouterUnreachable);
+    } else if (Claimant* const claimant = find_waiting(claim)) {
+      claimant->on_announced(has_asked_all ? Takeover::kComplete : Takeover::kRouterUnreachable);
     }
   }
 }

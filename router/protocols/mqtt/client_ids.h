@@ -20,9 +20,9 @@ namespace segue::router::mqtt {
 /// docs/design/mqtt.md.
 class ClientIds {
  public:
-  class Holder {
+  class Claimant {
    public:
-    virtual ~Holder() = default;
+    virtual ~Claimant() = default;
     /// The id, the virtual host and the fence must not change until release().
     virtual const Client& client() const = 0;
     /// Starts to close the connection. `claim` is null if the router is stopping. May be repeated.
@@ -40,10 +40,10 @@ class ClientIds {
   Wills& wills() { return wills_; }
 
   /// Adds a connection whose login has ended, and displaces the earlier ones.
-  void claim(Holder& holder);
-  void release(Holder& holder);
-  /// Returns true while this router has a connection that the holder displaces, or its will.
-  bool has_predecessor(const Holder& holder) const;
+  void claim(Claimant& claimant);
+  void release(Claimant& claimant);
+  /// Returns true while this router has a connection that the claimant displaces, or its will.
+  bool has_predecessor(const Claimant& claimant) const;
   /// Displaces the connections that another router's claims replace, and adds the claims that must
   /// wait to `reply`.
   void on_claims(const v1::RouterQuery& query, v1::Reply& reply);
@@ -51,13 +51,15 @@ class ClientIds {
   void on_tick();
   /// Announces the new claims and releases. Returns true if it did.
   bool end_iteration();
-  bool empty() const { return holders_.empty(); }
-  std::size_t size() const { return holders_.size(); }
+  bool empty() const { return claimants_.empty(); }
+  std::size_t size() const { return claimants_.size(); }
 
  private:
   using Key = std::pair<std::string_view, std::string_view>;  // the virtual host and the client id
 
-  static Key key_of(const Holder& holder) { return {holder.client().vhost, holder.client().id}; }
+  static Key key_of(const Claimant& claimant) {
+    return {claimant.client().vhost, claimant.client().id};
+  }
   void displace(const v1::ClientIdClaim& claim);
   bool must_wait(const v1::ClientIdClaim& claim) const;
   void on_will_finished(const Client& client);
@@ -65,13 +67,13 @@ class ClientIds {
   void wake(const Key& key);
   void announce(v1::ClientIdClaim claim);
   /// Returns the connection that has made the claim, if it still waits for the other routers.
-  Holder* find_waiting(const v1::ClientIdClaim& claim) const;
+  Claimant* find_waiting(const v1::ClientIdClaim& claim) const;
   void on_replies(const v1::RouterQuery& query, const RouterPeers::Replies& replies,
                   bool is_missing_replies);
 
   Services& services_;
   Wills wills_{services_, [this](const Client& client) { on_will_finished(client); }};
-  std::multimap<Key, Holder*> holders_;
+  std::multimap<Key, Claimant*> claimants_;
   std::deque<v1::ClientIdClaim> unannounced_;
   /// The claims that are repeated on the next tick, in case no release is announced for them.
   std::deque<v1::ClientIdClaim> to_repeat_;

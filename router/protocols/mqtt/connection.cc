@@ -56,14 +56,14 @@ Connection::Connection(Services& services, ClientIds& client_ids, const tcp::Soc
           [this](const v1::MqttSessionRecord& late) { publisher_.restore(late); }) {}
 
 void Connection::resume() {
-  const bool was_held = record_.holds_output();
+  const bool was_deferred = record_.defers_output();
   record_.poll();
   publisher_.poll();
   retained_.poll();
   backlog_.poll();
   queue_.poll();
   // Release the output now, because the next packet may hold it back again.
-  if (was_held) context_.socket.flush();
+  if (was_deferred) context_.socket.flush();
   if (stage_ == Stage::kOpen || context_.failure || is_closing()) return;
   if (stage_ == Stage::kClaimingId) claim_client_id();
   if (stage_ == Stage::kAwaitingRouters || stage_ == Stage::kAwaitingPredecessor)
@@ -77,14 +77,14 @@ void Connection::advance() {
   if (displaced_deadline_) finish_displacement();
   const bool may_deliver = context_.accepted && context_.delivering && !context_.failure &&
                            !displaced_deadline_ && subscriber_.allows_deliveries() &&
-                           !record_.holds_input();
+                           !record_.pauses_input();
   if (may_deliver) {
     deliveries_.send();
     context_.awaits_output = deliveries_.output_is_full();
   }
   in_flight_.flush_settlements();
   record_.write();
-  if (context_.accepted && !is_closing()) pings_.poll(record_.holds_output());
+  if (context_.accepted && !is_closing()) pings_.poll(record_.defers_output());
 }
 
 std::uint64_t Connection::memory_bytes() const {
@@ -291,7 +291,7 @@ bool Connection::holds_input() const {
   if (stage_ == Stage::kClaimingId) return !context_.socket.input().unread().empty();
   if (stage_ != Stage::kOpen) return stage_ != Stage::kAwaitingConnect;
   return context_.pending_requests > 0 || !subscriber_.idle() || !publisher_.ready() ||
-         record_.holds_input();
+         record_.pauses_input();
 }
 
 Step Connection::read_frame() {
@@ -359,7 +359,7 @@ Violation Connection::on_packet(const Packet& packet, Step& step) {
     }
     case Type::kPingReq:
       if (!packet.body.empty()) return Outcome{Reason::kMalformedPacket, "a PINGREQ has a body"};
-      pings_.on_request(record_.holds_output());
+      pings_.on_request(record_.defers_output());
       return {};
     default:
       return Outcome{Reason::kProtocolError, fmt::format("a packet of type {} is not expected",
@@ -438,7 +438,7 @@ Step Connection::drain() {
 }
 
 void Connection::write_close(const Status* error) {
-  if (record_.holds_output()) context_.output.discard();
+  if (record_.defers_output()) context_.output.discard();
   if (error == nullptr || closed_by_client()) return;
   const Outcome outcome = context_.failure_outcome();
   if (context_.accepted && !outcome.is_retryable) return context_.output.disconnect(outcome);

@@ -15,7 +15,7 @@
 namespace segue::router::mqtt {
 
 /// One MQTT connection. Runs the handshake, and passes each packet to the part that handles it.
-class Connection final : public SessionConnection, private ClientIds::Holder {
+class Connection final : public SessionConnection, private ClientIds::Claimant {
  public:
   /// See WireProtocol::accept().
   Connection(Services& services, ClientIds& client_ids, const tcp::SocketEvent& opened,

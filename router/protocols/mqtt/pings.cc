@@ -13,18 +13,18 @@ constexpr std::string_view kPingResponse{"\xD0\x00", 2};
 
 }  // namespace
 
-void Pings::on_request(bool output_is_held) {
+void Pings::on_request(bool output_is_deferred) {
   if (answered_early_ > 0) {
     --answered_early_;
-  } else if (output_is_held) {
+  } else if (output_is_deferred) {
     ++owed_;
   } else {
     context_.output.ping_response();
   }
 }
 
-void Pings::poll(bool output_is_held) {
-  for (; !output_is_held && owed_ > 0; --owed_) context_.output.ping_response();
+void Pings::poll(bool output_is_deferred) {
+  for (; !output_is_deferred && owed_ > 0; --owed_) context_.output.ping_response();
   const InputBuffer& input = context_.socket.input();
   const bool has_moved = std::exchange(consumed_, input.consumed()) != input.consumed();
   const bool has_new_input = input.received() > std::max(examined_, consumed_);

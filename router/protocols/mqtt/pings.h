@@ -14,9 +14,9 @@ class Pings {
   explicit Pings(Context& context) : context_(context) {}
 
   /// Handles a PINGREQ that the connection has reached in its input.
-  void on_request(bool output_is_held);
+  void on_request(bool output_is_deferred);
   /// Writes the answers that are due. Call after reading all available packets.
-  void poll(bool output_is_held);
+  void poll(bool output_is_deferred);
   TimePoint next_timer() const { return due_at_; }
 
  private:

@@ -18,8 +18,8 @@ constexpr std::int64_t kExpiryToleranceMs = 250;
 
 void Deliveries::add(DeliveredBatch batch) {
   if (batch.consumer() == parts_.queue.consumer()) parts_.backlog.on_received(batch);
-  held_bytes_ += batch.memory_bytes();
-  held_.push_back({std::move(batch)});
+  unsent_bytes_ += batch.memory_bytes();
+  unsent_.push_back({std::move(batch)});
 }
 
 const Message& Deliveries::convert(std::string_view header) {
@@ -38,9 +38,9 @@ void Deliveries::send() {
   const Step step = send_scans();
   // If a scan takes long, the next connection must be able to repeat it after a crash.
   if (!parts_.retained.scans().empty()) parts_.record.save_later();
-  if (step == Step::kRetryLater || parts_.retained.holds_live_messages()) return;
-  for (; !held_.empty(); release_first()) {
-    if (send_batch(held_.front()) == Step::kRetryLater) return;
+  if (step == Step::kRetryLater || parts_.retained.defers_live_messages()) return;
+  for (; !unsent_.empty(); release_first()) {
+    if (send_batch(unsent_.front()) == Step::kRetryLater) return;
   }
 }
 
@@ -60,12 +60,12 @@ Step Deliveries::send_scans() {
 Step Deliveries::send_backlog(std::uint64_t mark) {
   Backlog& backlog = parts_.backlog;
   while (backlog.precedes(mark)) {
-    if (held_.empty()) {
+    if (unsent_.empty()) {
       backlog.await();
       parts_.retained.release_memory();
       return Step::kRetryLater;
     }
-    const Step step = send_batch(held_.front(), mark);
+    const Step step = send_batch(unsent_.front(), mark);
     if (backlog.take_gap()) parts_.retained.discard_pages();
     if (step == Step::kDone) {
       release_first();
@@ -94,34 +94,34 @@ Step Deliveries::send_retained(RetainedReader::Scan& scan) {
   return Step::kDone;
 }
 
-Step Deliveries::send_batch(Held& held, std::optional<std::uint64_t> until) {
-  const Subscription* const shared = held.batch.consumer() == parts_.queue.consumer()
+Step Deliveries::send_batch(Unsent& unsent, std::optional<std::uint64_t> until) {
+  const Subscription* const shared = unsent.batch.consumer() == parts_.queue.consumer()
                                          ? nullptr
-                                         : parts_.subscriptions.find(held.batch.consumer());
-  if (shared == nullptr && held.batch.consumer() != parts_.queue.consumer())
+                                         : parts_.subscriptions.find(unsent.batch.consumer());
+  if (shared == nullptr && unsent.batch.consumer() != parts_.queue.consumer())
     return Step::kDone;  // it has ended
   const std::uint64_t start = context_.output.offset();
-  for (; held.next < held.batch.count() && !context_.must_yield(); ++held.next) {
+  for (; unsent.next < unsent.batch.count() && !context_.must_yield(); ++unsent.next) {
     if (until && !parts_.backlog.precedes(*until)) break;
-    if (send_message(held, shared) == Step::kRetryLater) break;
+    if (send_message(unsent, shared) == Step::kRetryLater) break;
     if (shared == nullptr) parts_.backlog.on_sent();
   }
   if (const std::uint64_t end = context_.output.offset(); end > start)
-    context_.link.on_delivered(held.batch.consumer(), held.batch.tag(held.next - 1),
+    context_.link.on_delivered(unsent.batch.consumer(), unsent.batch.tag(unsent.next - 1),
                                {start, end - 1});
-  return held.next == held.batch.count() ? Step::kDone : Step::kRetryLater;
+  return unsent.next == unsent.batch.count() ? Step::kDone : Step::kRetryLater;
 }
 
-Step Deliveries::send_message(const Held& held, const Subscription* shared) {
-  InFlight::Source source{held.batch.consumer(), held.batch.tag(held.next)};
-  if (shared == nullptr) source.position = held.batch.offset(held.next);
+Step Deliveries::send_message(const Unsent& unsent, const Subscription* shared) {
+  InFlight::Source source{unsent.batch.consumer(), unsent.batch.tag(unsent.next)};
+  if (shared == nullptr) source.position = unsent.batch.offset(unsent.next);
   // For a member of a shared subscription, a redelivery is a new message with a new packet id.
-  const bool redelivered = source.position && held.batch.redelivered(held.next);
+  const bool redelivered = source.position && unsent.batch.redelivered(unsent.next);
   const InFlight::Repeat repeat =
       source.position ? parts_.in_flight.find_repeat(source) : InFlight::Repeat::kNo;
   if (repeat == InFlight::Repeat::kHandled) return Step::kDone;
 
-  const Message& message = convert(held.batch.messages().header(held.next));
+  const Message& message = convert(unsent.batch.messages().header(unsent.next));
   if (shared == nullptr && message.retain && !parts_.retained.scans().empty())
     parts_.retained.on_live_message(message.topic, parts_.backlog);
   Match match;
@@ -147,7 +147,7 @@ Step Deliveries::send_message(const Held& held, const Subscription* shared) {
     } else {
       count_discard(discards.no_matching_filter, "its topic matched no filter");
     }
-    trace_discard(held, match.matched ? "the subscription has No Local" : discard_reason_);
+    trace_discard(unsent, match.matched ? "the subscription has No Local" : discard_reason_);
     settle(source, v1::OUTCOME_ACK);
     return Step::kDone;
   }
@@ -158,7 +158,7 @@ Step Deliveries::send_message(const Held& held, const Subscription* shared) {
   const bool retain = message.repeats_since != 0 || (message.retain && match.retain_as_published);
   const bool resends = repeat == InFlight::Repeat::kResend;
   const std::uint8_t qos = resends ? 2 : std::min(message.qos, match.qos);
-  return write({message, held.batch.messages().body_view(held.next), source, qos, retain,
+  return write({message, unsent.batch.messages().body_view(unsent.next), source, qos, retain,
                 resends || (qos == 1 && redelivered), match.id_properties});
 }
 
@@ -226,12 +226,12 @@ void Deliveries::count_discard(std::uint64_t& metric, const char* reason) {
   discard_reason_ = reason;
 }
 
-void Deliveries::trace_discard(const Held& held, const char* reason) const {
+void Deliveries::trace_discard(const Unsent& unsent, const char* reason) const {
   TraceTable& traces = context_.services.core.traces();
   if (!traces.active()) return;
-  const Subscription* const shared = parts_.subscriptions.find(held.batch.consumer());
+  const Subscription* const shared = parts_.subscriptions.find(unsent.batch.consumer());
   traces.examine(
-      context_.client.vhost, held.batch.messages(), held.next, 1, {},
+      context_.client.vhost, unsent.batch.messages(), unsent.next, 1, {},
       [&](TraceTable::Entry& trace, std::uint32_t, v1::TraceEvent& event) {
         event.set_time_ms(context_.services.time.wall_ms);
         event.set_kind(v1::TraceEvent::KIND_DISCARD);
@@ -248,17 +248,17 @@ void Deliveries::describe(v1::MqttConnection& connection) const {
 }
 
 void Deliveries::release_first() {
-  const Held& held = held_.front();
-  if (held.next < held.batch.count()) {
-    context_.link.settle(held.batch.consumer(), held.batch.tags_from(held.next),
+  const Unsent& unsent = unsent_.front();
+  if (unsent.next < unsent.batch.count()) {
+    context_.link.settle(unsent.batch.consumer(), unsent.batch.tags_from(unsent.next),
                          v1::OUTCOME_RELEASE, /*unseen=*/true);
   }
-  held_bytes_ -= held.batch.memory_bytes();
-  held_.pop_front();
+  unsent_bytes_ -= unsent.batch.memory_bytes();
+  unsent_.pop_front();
 }
 
 void Deliveries::release_all() {
-  while (!held_.empty()) release_first();
+  while (!unsent_.empty()) release_first();
 }
 
 void Deliveries::describe(v1::MqttSessionRecord& record) const {

@@ -38,17 +38,17 @@ class Deliveries {
   /// Returns true if send() must wait until the socket has taken some output.
   bool output_is_full() const;
   /// Returns true if no message waits to be sent.
-  bool empty() const { return held_.empty() && !parts_.retained.has_messages(); }
+  bool empty() const { return unsent_.empty() && !parts_.retained.has_messages(); }
   /// Returns the unsent deliveries to their queues.
   void release_all();
   /// Adds the filters whose retained messages may not have reached the client.
   void describe(v1::MqttSessionRecord& record) const;
   /// Adds the messages that were dropped.
   void describe(v1::MqttConnection& connection) const;
-  std::uint64_t memory_bytes() const { return held_bytes_ + parts_.retained.memory_bytes(); }
+  std::uint64_t memory_bytes() const { return unsent_bytes_ + parts_.retained.memory_bytes(); }
 
  private:
-  struct Held {
+  struct Unsent {
     DeliveredBatch batch;
     std::uint32_t next = 0;  // the index of the first unsent message
   };
@@ -70,8 +70,8 @@ class Deliveries {
   Step send_backlog(std::uint64_t mark);
   Step send_retained(RetainedReader::Scan& scan);
   /// Stops at the Backlog mark `until`, if there is one.
-  Step send_batch(Held& held, std::optional<std::uint64_t> until = {});
-  Step send_message(const Held& held, const Subscription* shared);
+  Step send_batch(Unsent& unsent, std::optional<std::uint64_t> until = {});
+  Step send_message(const Unsent& unsent, const Subscription* shared);
   Step write(const Outgoing& outgoing);
   /// Returns the packet with a topic alias, if the client accepts one and the packet still fits.
   /// `properties` receives the storage for its properties.
@@ -79,13 +79,13 @@ class Deliveries {
   void settle(const InFlight::Source& source, v1::Outcome outcome);
   void count_discard(std::uint64_t& metric, const char* reason);
   /// Reports to the running traces that the next message is dropped. Its node sees only an ack.
-  void trace_discard(const Held& held, const char* reason) const;
+  void trace_discard(const Unsent& unsent, const char* reason) const;
   void release_first();
 
   Context& context_;
   const Parts parts_;
-  std::list<Held> held_;
-  std::uint64_t held_bytes_ = 0;
+  std::list<Unsent> unsent_;
+  std::uint64_t unsent_bytes_ = 0;
   std::uint64_t discarded_ = 0;
   const char* discard_reason_ = "";  // for the latest
   std::map<std::string, std::uint16_t, std::less<>> topic_aliases_;

@@ -51,7 +51,7 @@ class RetainedReader {
 
   /// Returns true if live messages must wait, because a retained one could otherwise follow a newer
   /// message of its topic. They do not wait while the retained messages are unavailable.
-  bool holds_live_messages() const { return !scans_.empty() && !failing_; }
+  bool defers_live_messages() const { return !scans_.empty() && !failing_; }
   /// Reports that the next message of the session's queue sets the retained value of `topic`.
   void on_live_message(const std::string& topic, const Backlog& backlog);
   /// Reads the unsent pages again, because messages that are newer may have been sent.

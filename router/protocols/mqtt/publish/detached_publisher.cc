@@ -15,7 +15,7 @@ Outcome outcome_of(const v1::Close& close) {
   return outcome_of(error);
 }
 
-Courier::Courier(Services& services, Job job, std::function<void()> on_work)
+DetachedPublisher::DetachedPublisher(Services& services, Job job, std::function<void()> on_work)
     : services_(services), job_(std::move(job)), on_work_(std::move(on_work)) {
   Session::Identity identity;
   identity.protocol = kProfile.name;
@@ -34,7 +34,7 @@ Courier::Courier(Services& services, Job job, std::function<void()> on_work)
   declare();
 }
 
-void Courier::declare() {
+void DetachedPublisher::declare() {
   const bool is_retained = job_.header.properties().mqtt().retain();
   const std::string queue = is_retained ? kMqttRetainedQueue : job_.header.direct_queue();
   if (queue.empty() || services_.catalog.state().find_queue(job_.client.vhost, queue) != nullptr)
@@ -47,7 +47,7 @@ void Courier::declare() {
   });
 }
 
-void Courier::publish() {
+void DetachedPublisher::publish() {
   if (link_.session() == nullptr) return;
   // The retained copy needs no permission, so it depends on that of the message itself.
   RoutingBudget budget;
@@ -61,7 +61,7 @@ void Courier::publish() {
   batches_.flush();
 }
 
-const std::optional<Outcome>& Courier::poll() {
+const std::optional<Outcome>& DetachedPublisher::poll() {
   while (link_.has_events() && !outcome_) {
     for (SessionLink::Event& event : link_.take_events()) {
       if (outcome_) break;

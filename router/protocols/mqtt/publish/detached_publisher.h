@@ -11,7 +11,7 @@ namespace segue::router::mqtt {
 
 /// Publishes one message on a client's behalf, in a session of its own. It can therefore outlive
 /// the client's connection, and use another producer id. Not thread-safe.
-class Courier final : private SessionLink::Owner {
+class DetachedPublisher final : private SessionLink::Owner {
  public:
   struct Job {
     /// Selects the virtual host, the permissions and the producer epoch.
@@ -29,7 +29,7 @@ class Courier final : private SessionLink::Owner {
   };
 
   /// Starts the job. Calls `on_work` whenever poll() has work.
-  Courier(Services& services, Job job, std::function<void()> on_work);
+  DetachedPublisher(Services& services, Job job, std::function<void()> on_work);
 
   /// Returns the outcome once the job has ended.
   const std::optional<Outcome>& poll();

@@ -128,20 +128,21 @@ void Publisher::add_unreleased(const Publish& packet, const std::string& produce
 }
 
 void Publisher::resend(const Publish& packet, const Unreleased& original) {
-  Courier::Job job{context_.client, original.producer_id(), original.seq(), /*is_resend=*/true};
+  DetachedPublisher::Job job{context_.client, original.producer_id(), original.seq(),
+                             /*is_resend=*/true};
   job.header = context_.services.header;
   job.topic = packet.topic;
   job.body = packet.payload;
-  resend_ = std::make_unique<Courier>(context_.services, std::move(job),
-                                      [this] { context_.owner.wake(); });
+  resend_ = std::make_unique<DetachedPublisher>(context_.services, std::move(job),
+                                                [this] { context_.owner.wake(); });
 }
 
 void Publisher::finish_resend() {
-  const std::unique_ptr<Courier> courier = std::move(resend_);
+  const std::unique_ptr<DetachedPublisher> resender = std::move(resend_);
   Reply& reply = replies_.back();
-  reply.outcome = *courier->poll();
+  reply.outcome = *resender->poll();
   // The earlier connection may have sent the message without its copy, which is stored only now.
-  const Courier::Job& job = courier->job();
+  const DetachedPublisher::Job& job = resender->job();
   const auto original = unreleased_.find(reply.packet_id);
   const std::uint64_t since = original == unreleased_.end() ? 0 : original->second.retained_at();
   if (since == 0 || !job.header.properties().mqtt().retain() || is_error(reply.outcome.reason))

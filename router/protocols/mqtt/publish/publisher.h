@@ -93,7 +93,7 @@ class Publisher {
   std::unique_ptr<Outcome> shortage_;
   TimePoint check_space_at_;
   std::map<std::uint16_t, Unreleased> unreleased_;
-  std::unique_ptr<Courier> resend_;  // for the last reply
+  std::unique_ptr<DetachedPublisher> resend_;  // for the last reply
   std::map<std::uint16_t, std::string> topic_aliases_;
   std::unique_ptr<Outcome> declare_error_;
 };

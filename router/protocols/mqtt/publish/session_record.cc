@@ -87,13 +87,13 @@ void SessionRecord::on_read_again(const v1::Reply& reply, const SharedBytes& bod
 void SessionRecord::require_save() {
   if (!enabled()) return;
   ++required_;
-  update_hold();
+  update_pause();
   save_now();
 }
 
-void SessionRecord::update_hold() {
-  context_.batches.set_paused(holds_output());
-  context_.output.set_held(holds_output());
+void SessionRecord::update_pause() {
+  context_.batches.set_paused(defers_output());
+  context_.output.set_held(defers_output());
 }
 
 void SessionRecord::save_later() {
@@ -107,7 +107,7 @@ void SessionRecord::write() {
   if (record.ByteSizeLong() > 0) record.set_queue_id(queue_id_);
   std::string value = record.SerializeAsString();
   context_.spend(4 * value.size());
-  const bool is_needed = value != stored_ || holds_output();
+  const bool is_needed = value != stored_ || defers_output();
   if (is_needed && fencing_ == Fencing::kNeeded) return write_fence();
   due_at_ = TimePoint::max();
   if (!is_needed) return;
@@ -120,37 +120,38 @@ void SessionRecord::start_write(std::string key, std::string value) {
   const std::int64_t ttl_ms = std::int64_t{client.session_expiry_seconds} * 1000 + kRecordMarginMs;
   v1::MessageHeader header;
   header.mutable_properties()->set_expiration(std::to_string(std::min(ttl_ms, kMaxExpirationMs)));
-  Courier::Job job{client, producer_id(*client.fence, FencedProducer::kSessionRecord), ++writes_};
+  DetachedPublisher::Job job{client, producer_id(*client.fence, FencedProducer::kSessionRecord),
+                             ++writes_};
   job.header = internal_header(header, kMqttRecordQueue, std::move(key), !value.empty());
   job.body = std::move(value);
-  courier_ = std::make_unique<Courier>(context_.services, std::move(job),
-                                       [this] { context_.owner.wake(); });
+  writer_ = std::make_unique<DetachedPublisher>(context_.services, std::move(job),
+                                                [this] { context_.owner.wake(); });
 }
 
 void SessionRecord::poll() {
-  if (courier_ != nullptr && courier_->poll()) end_write();
+  if (writer_ != nullptr && writer_->poll()) end_write();
   if (fencing_ == Fencing::kReading && context_.link.session() == nullptr)
     on_error({Reason::kAdministrativeAction, "the connection has ended"});
 }
 
 void SessionRecord::end_write() {
-  const std::unique_ptr<Courier> courier = std::move(courier_);
-  const Outcome& outcome = *courier->poll();
+  const std::unique_ptr<DetachedPublisher> writer = std::move(writer_);
+  const Outcome& outcome = *writer->poll();
   if (is_error(outcome.reason)) return on_error(outcome);
   if (fencing_ == Fencing::kWriting) {
     fencing_ = Fencing::kReading;
     return context_.requests.send(read_request(),
                                   std::bind_front(&SessionRecord::on_read_again, this));
   }
-  stored_ = courier->job().body;
+  stored_ = writer->job().body;
   saved_ = writing_;
-  update_hold();
+  update_pause();
 }
 
 void SessionRecord::on_error(const Outcome& error) {
   if (fencing_ != Fencing::kDone) fencing_ = Fencing::kNeeded;
   // Nothing waits for a write that only save_later() has asked for, so messages can keep flowing.
-  const bool is_awaited = holds_output() || input_awaits_fence_;
+  const bool is_awaited = defers_output() || input_awaits_fence_;
   if (error.reason == Reason::kServerUnavailable && !is_awaited && context_.delivering)
     return save_later();
   queue_id_ = 0;

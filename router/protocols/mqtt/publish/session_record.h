@@ -49,11 +49,11 @@ class SessionRecord {
   TimePoint next_timer() const { return is_busy() ? TimePoint::max() : due_at_; }
 
   /// Returns true if the output must be held back.
-  bool holds_output() const { return required_ > saved_; }
+  bool defers_output() const { return required_ > saved_; }
   /// Returns true if the connection must not make further changes, so that its output is released.
-  bool holds_input() const { return is_busy() && (holds_output() || input_awaits_fence_); }
+  bool pauses_input() const { return is_busy() && (defers_output() || input_awaits_fence_); }
   /// Returns true if the output will never be released.
-  bool has_failed() const { return holds_output() && !enabled(); }
+  bool has_failed() const { return defers_output() && !enabled(); }
   /// Returns true if nothing is left to write.
   bool idle() const { return !is_busy() && due_at_ == TimePoint::max(); }
 
@@ -62,11 +62,11 @@ class SessionRecord {
   enum class Fencing { kNeeded, kWriting, kReading, kDone };
 
   bool enabled() const { return queue_id_ != 0; }
-  bool is_busy() const { return courier_ != nullptr || fencing_ == Fencing::kReading; }
+  bool is_busy() const { return writer_ != nullptr || fencing_ == Fencing::kReading; }
   void start_write(std::string key, std::string value);
   void end_write();
-  /// Holds back the publishes and the output while holds_output() is true.
-  void update_hold();
+  /// Holds back the publishes and the output while defers_output() is true.
+  void update_pause();
   /// Returns the request that reads the record.
   v1::Request read_request() const;
   /// Returns the record in a stored value, unless that belongs to an earlier session.
@@ -89,7 +89,7 @@ class SessionRecord {
   std::uint64_t saved_ = 0;
   TimePoint due_at_ = TimePoint::max();
   std::string stored_;  // the serialized record, or empty if there is none
-  std::unique_ptr<Courier> courier_;
+  std::unique_ptr<DetachedPublisher> writer_;
 };
 
 }  // namespace segue::router::mqtt

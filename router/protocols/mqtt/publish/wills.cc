@@ -155,7 +155,7 @@ bool Wills::end_iteration() {
   for (const std::uint64_t number : std::exchange(woken_, {})) {
     const auto found = running_.find(number);
     if (found == running_.end()) continue;
-    const std::optional<Outcome> outcome = found->second.courier->poll();
+    const std::optional<Outcome> outcome = found->second.publisher->poll();
     if (!outcome) continue;
     Pending pending = take_running(number);
     // The client has reconnected during the wait, at a router that could not announce it.
@@ -179,7 +179,8 @@ void Wills::start(Pending pending) {
     return finish(std::move(pending), {Reason::kNotAuthorized,
                                        "the client did not log in, but the cluster now has users"});
   }
-  Courier::Job job{pending.client, producer_id(*pending.client.fence, FencedProducer::kWill)};
+  DetachedPublisher::Job job{pending.client,
+                             producer_id(*pending.client.fence, FencedProducer::kWill)};
   v1::MessageHeader& header = job.header;
   SEGUE_CHECK(header.ParseFromString(will.header));
   v1::MqttProperties& properties = *header.mutable_properties()->mutable_mqtt();
@@ -203,9 +204,9 @@ void Wills::start(Pending pending) {
       pending.client_messages = topic.client_messages;
     }
   }
-  auto courier = std::make_unique<Courier>(services_, std::move(job),
-                                           [this, number] { woken_.push_back(number); });
-  running_.emplace(number, Running{std::move(pending), std::move(courier)});
+  auto publisher = std::make_unique<DetachedPublisher>(
+      services_, std::move(job), [this, number] { woken_.push_back(number); });
+  running_.emplace(number, Running{std::move(pending), std::move(publisher)});
 }
 
 void Wills::finish(Pending pending, Outcome outcome) {

@@ -71,7 +71,7 @@ class Wills {
   };
   struct Running {
     Pending pending;
-    std::unique_ptr<Courier> courier;
+    std::unique_ptr<DetachedPublisher> publisher;
   };
 
   static Key key_of(const Client& client) { return {client.vhost, client.id}; }
