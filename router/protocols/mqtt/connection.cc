@@ -16,8 +16,7 @@ namespace {
 constexpr std::size_t kMaxConnectBytes = 64 << 10;
 // How long a connection waits for the earlier ones with its client id, and for their wills.
 constexpr Duration kTakeoverWait = std::chrono::milliseconds(2500);
-// A displaced connection goes on reading until its client has been quiet for the first time, or for
-// at most the second.
+// A displaced connection keeps reading until its client has been quiet for a while, up to a limit.
 constexpr Duration kQuietTime = std::chrono::milliseconds(20);
 constexpr Duration kDisplacedInputTime = std::chrono::seconds(1);
 // A CONNECT that is younger than this counts as new. The kernel measures its age only coarsely.
@@ -62,7 +61,7 @@ void Connection::resume() {
   retained_.poll();
   backlog_.poll();
   queue_.poll();
-  // Release the output now, because the next packet may hold it back again.
+  // Release the output now, because the next packet may defer it again.
   if (was_deferred) context_.socket.flush();
   if (stage_ == Stage::kOpen || context_.failure || is_closing()) return;
   if (stage_ == Stage::kClaimingId) claim_client_id();
@@ -269,7 +268,7 @@ void Connection::open_session() {
 
 void Connection::accept(const v1::MqttSessionRecord& record) {
   context_.output.accept(queue_.is_resumed(), accept_properties(context_, terms_));
-  context_.socket.flush();  // the packets that follow may hold the output back until a sync
+  context_.socket.flush();  // the packets that follow may defer the output until a sync
   context_.accepted = true;
   context_.services.refusals.remove({client().vhost, client().id});
   stage_ = Stage::kOpen;

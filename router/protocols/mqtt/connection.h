@@ -98,8 +98,8 @@ class Connection final : public SessionConnection, private ClientIds::Claimant {
   Stage stage_ = Stage::kAwaitingConnect;
   TimePoint takeover_deadline_;
   TimePoint last_packet_at_;  // when a packet, or a part of one, was last read
-  /// Set once a newer connection has the client id, to when this one stops reading packets at the
-  /// latest. max() if it reads them all.
+  /// The deadline for reading packets, which is set once a newer connection has the client id.
+  /// max() means that this connection reads all its remaining packets.
   std::optional<TimePoint> displaced_deadline_;
   bool lacks_credentials_ = false;
   bool is_storing_session_ = false;  // the last step of drain()

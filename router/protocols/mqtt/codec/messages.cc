@@ -18,7 +18,7 @@ namespace segue::router::mqtt {
 namespace {
 
 constexpr char kResponseTopicHeader[] = "x-reply-to-topic";
-// Holds the Correlation Data that is no valid correlation id.
+// Stores Correlation Data that is not a valid correlation id.
 constexpr char kCorrelationHeader[] = "x-correlation-id";
 // The longest property or header name in AMQP 0-9-1.
 constexpr std::size_t kMaxShortStringBytes = 255;

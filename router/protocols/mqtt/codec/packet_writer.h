@@ -41,7 +41,7 @@ class PacketWriter : public OutputBuffer {
   /// Writes a SUBACK or UNSUBACK. `reasons` has one byte for each filter.
   void ack_filters(Type type, std::uint16_t packet_id, std::string reasons, std::string_view text);
   void ping_response();
-  /// Drops the output that has not been passed to the socket yet, and stops holding output back.
+  /// Drops the output that has not been passed to the socket yet, and ends a pause of the output.
   void discard() {
     discard_unflushed();
     set_held(false);

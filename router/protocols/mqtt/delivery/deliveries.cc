@@ -23,7 +23,7 @@ void Deliveries::add(DeliveredBatch batch) {
 }
 
 const Message& Deliveries::convert(std::string_view header) {
-  // A header can hold thousands of user properties.
+  // A header can contain thousands of user properties.
   constexpr std::size_t kWorkPerHeaderByte = 4;
   context_.spend(kWorkPerHeaderByte * header.size());
   return context_.services.deliveries.convert(header);

@@ -87,7 +87,7 @@ class Deliveries {
   std::list<Unsent> unsent_;
   std::uint64_t unsent_bytes_ = 0;
   std::uint64_t discarded_ = 0;
-  const char* discard_reason_ = "";  // for the latest
+  const char* discard_reason_ = "";  // of the latest dropped message
   std::map<std::string, std::uint16_t, std::less<>> topic_aliases_;
   /// The filters whose retained messages may be unacknowledged. Cleared once all are acknowledged.
   std::set<std::string> retained_filters_;

@@ -98,7 +98,7 @@ void RetainedReader::read(std::list<Scan>::iterator scan) {
     if (!scan->has_message() && !scan->more) scans_.erase(scan);
     end_wait();
   };
-  // current() retries a failed read. A retry by the request queue would hold up live messages.
+  // current() retries a failed read. A retry by the request queue would delay live messages.
   context_.requests.send_once(browse_retained(scan->filter, scan->through_key), on_reply);
 }
 

@@ -20,7 +20,7 @@ namespace segue::router::mqtt {
 /// whose result the catalog already has, so a subscription can be repeated while the catalog has no
 /// leader. That also lets it send the requests of many filters ahead, which then share a commit.
 ///
-/// It also reviews the session's subscriptions when that is resumed, and when its user's rights
+/// It also reviews the session's subscriptions when it is resumed, and when its user's rights
 /// change. A review suspends those that the user may not have, and resumes the others. Not
 /// thread-safe.
 class Subscriber {
@@ -83,7 +83,7 @@ class Subscriber {
   /// Adds the bindings of the session's queue that the table does not have yet.
   /// Returns kRetryLater if the connection's turn has ended.
   Step load_bindings();
-  /// Does what precedes the first filter of a job. Returns kRetryLater if that must wait.
+  /// Prepares a job for its first filter. Returns kRetryLater if that must wait.
   Step prepare();
   /// Returns false for a token and for an anonymous client, whose rights never change.
   bool has_catalog_user() const {
@@ -93,7 +93,7 @@ class Subscriber {
   void review_filter();
   void suspend(const Outcome& cause);
   /// Sends the binds and unbinds of the next filters without waiting for each reply. A request that
-  /// fails is repeated in its filter's turn.
+  /// fails is repeated when the job reaches its filter.
   void send_ahead();
   void send_ahead(v1::Request message, std::function<void()> on_success = {});
   void unbind_ahead(const std::string& filter);

@@ -29,7 +29,8 @@ DetachedPublisher::DetachedPublisher(Services& services, Job job, std::function<
   // The identities that earlier versions have stored have no fence, and epochs from a wall clock.
   const std::uint64_t epoch = is_fenced(job_.producer_id) ? job_.client.fence->epoch() : UINT64_MAX;
   link_.session()->ledger()->set_producer(job_.producer_id, epoch);
-  // The message may be sent again under this identity, so the shards must remember it.
+  // The message may be sent again with the same producer id and sequence number. Make the shards
+  // remember that number, so that they can drop the duplicate.
   batches_.keep_from(job_.is_resend ? 0 : job_.first_seq);
   declare();
 }
@@ -49,14 +50,16 @@ void DetachedPublisher::declare() {
 
 void DetachedPublisher::publish() {
   if (link_.session() == nullptr) return;
-  // The retained copy needs no permission, so it depends on that of the message itself.
+  // The retained copy goes to an internal queue, for which no permission is checked. Check the
+  // message first, or a client could retain a value on a topic that it may not publish to.
   RoutingBudget budget;
   if (const auto error = services_.core.check_publish(*link_.session(), job_.header, budget)) {
     outcome_ = outcome_of(*error);
     return wake();
   }
   sender_.send(job_.header, job_.topic, job_.body, /*needs_sync=*/true);
-  // A repetition would take the sequence number of another message.
+  // Do not repeat a resent message if its retained copy is late. The repetition would get the next
+  // sequence number, which the earlier connection may have used for another message.
   if (job_.is_resend) sender_.suppress_repeats();
   batches_.flush();
 }

@@ -19,10 +19,10 @@ class DetachedPublisher final : private SessionLink::Owner {
     /// The identity under which shards deduplicate the message. See v1::ShardPublish.
     std::string producer_id;
     std::uint64_t first_seq = 1;
-    /// True if the identity is that of an earlier connection, whose other sequence numbers may be
-    /// resent too.
+    /// True if `producer_id` belongs to an earlier connection. The client may resend other messages
+    /// of that connection too, so the shards must remember all its sequence numbers.
     bool is_resend = false;
-    /// The internal queue for the message or its retained copy is declared if it is missing.
+    /// If the message or its retained copy goes to a missing internal queue, the job declares it.
     v1::MessageHeader header = {};
     std::string topic = {};  // only for a retained message
     std::string body = {};
@@ -31,7 +31,7 @@ class DetachedPublisher final : private SessionLink::Owner {
   /// Starts the job. Calls `on_work` whenever poll() has work.
   DetachedPublisher(Services& services, Job job, std::function<void()> on_work);
 
-  /// Returns the outcome once the job has ended.
+  /// Handles the session's events. Returns the outcome once the job has ended.
   const std::optional<Outcome>& poll();
   const Job& job() const { return job_; }
 
@@ -47,7 +47,8 @@ class DetachedPublisher final : private SessionLink::Owner {
   SessionLink link_{services_.core, services_.config.limits, *this};
   PublishBatches batches_{services_.core, services_.config.limits, link_, job_.first_seq};
   MessageSender sender_{services_, job_.client, batches_, job_.first_seq};
-  /// Of the message or of its copy, neither of which stops the other. A retryable one prevails.
+  /// The error for the message or for its retained copy, which can fail independently. If both
+  /// fail, a retryable error is kept, so that the caller tries again.
   Outcome refusal_;
   std::optional<Outcome> outcome_;
 };

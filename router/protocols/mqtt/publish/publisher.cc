@@ -98,7 +98,8 @@ Step Publisher::check(const Publish& packet, const Session& session, Outcome& re
     return Step::kDone;
   }
   if (!packet.retain) return Step::kDone;
-  // The retained copy needs no permission, so it depends on that of the message itself.
+  // The retained copy goes to an internal queue, for which no permission is checked. Check the
+  // message first, or a client could retain a value on a topic that it may not publish to.
   if (const auto error =
           context_.services.core.check_publish(session, context_.services.header, context_.turn)) {
     refusal = outcome_of(*error);
@@ -177,7 +178,7 @@ void Publisher::on_confirm(const v1::Confirm& confirm) {
     unanswered_.remove(seqs);
     if (!counted_.empty()) counted_.remove(seqs);
   });
-  // An error must take effect before the next batch tells the shards to forget its message.
+  // Handle the errors first, because the next batch lets the shards forget the failed messages.
   poll();
 }
 

@@ -80,7 +80,7 @@ class Publisher {
   const SubscriptionTable& subscriptions_;
   MessageSender sender_{context_.services, context_.client, context_.batches};
   std::list<Reply> replies_;
-  /// These hold the sequence numbers of messages in `replies_`.
+  /// These contain the sequence numbers of messages in `replies_`.
   RangeSet unanswered_;
   RangeSet unroutable_;
   std::map<std::uint64_t, std::shared_ptr<const Outcome>> errors_;
@@ -89,7 +89,7 @@ class Publisher {
   /// True after an error that the client cannot be told. A later PUBACK or PUBREC would be out of
   /// order.
   bool stopped_ = false;
-  /// That error, if it is a lack of space.
+  /// The unreported error, if it is a lack of space.
   std::unique_ptr<Outcome> shortage_;
   TimePoint check_space_at_;
   std::map<std::uint16_t, Unreleased> unreleased_;

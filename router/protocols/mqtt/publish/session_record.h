@@ -32,7 +32,7 @@ class SessionRecord {
   /// `is_resumed`, first reads the stored record. Passes it to `done`, or fails the connection.
   void open(std::uint64_t queue_id, bool is_resumed, OnRead done);
   /// Returns kDone if no earlier connection can add an exchange any more. Otherwise starts to
-  /// ensure that, and holds the input meanwhile.
+  /// ensure that, and pauses the input meanwhile.
   Step await_fence();
 
   /// Reports a change on which the connection's further output depends.
@@ -48,9 +48,10 @@ class SessionRecord {
   void write();
   TimePoint next_timer() const { return is_busy() ? TimePoint::max() : due_at_; }
 
-  /// Returns true if the output must be held back.
+  /// Returns true if the output must wait until the record is durable.
   bool defers_output() const { return required_ > saved_; }
-  /// Returns true if the connection must not make further changes, so that its output is released.
+  /// Returns true if the connection must stop reading packets. Further changes would require
+  /// another write, and so defer the output again.
   bool pauses_input() const { return is_busy() && (defers_output() || input_awaits_fence_); }
   /// Returns true if the output will never be released.
   bool has_failed() const { return defers_output() && !enabled(); }
@@ -65,7 +66,7 @@ class SessionRecord {
   bool is_busy() const { return writer_ != nullptr || fencing_ == Fencing::kReading; }
   void start_write(std::string key, std::string value);
   void end_write();
-  /// Holds back the publishes and the output while defers_output() is true.
+  /// Pauses the publishes and the output while defers_output() is true.
   void update_pause();
   /// Returns the request that reads the record.
   v1::Request read_request() const;

@@ -8,7 +8,7 @@ namespace segue::router::mqtt {
 
 namespace {
 
-// Each has a session of its own.
+// Limits the wills that are published at once, because each opens a session of its own.
 constexpr std::size_t kMaxRunningWills = 1024;
 constexpr Duration kRetryInterval = std::chrono::seconds(1);
 
@@ -95,7 +95,8 @@ void Wills::on_claim(const v1::ClientIdClaim& claim) {
        next != cancellable_.end() && next->first == key;) {
     const std::uint64_t number = (next++)->second;
     if (const auto retry = running_.find(number); retry != running_.end()) {
-      // The new connection's fence keeps an attempt that is on its way from overtaking it.
+      // The retry may already be on its way to a node. The new connection's fence keeps it from
+      // being stored after that connection's messages.
       if (displaces(claim, retry->second.pending.client)) release(take_running(number));
     } else if (displaces(claim, waiting_.at(number).client)) {
       Pending pending = take_waiting(number);
@@ -143,7 +144,7 @@ void Wills::on_tick() {
       release(pending);
     } else if (now < pending.give_up_at && running_.size() < kMaxRunningWills / 2 &&
                !lasting_shortage(services_, pending.client.vhost, *pending.failure)) {
-      start(std::move(pending));  // the other half is kept for first attempts
+      start(std::move(pending));  // retries leave half of the limit to first attempts
     } else {
       retry_later(std::move(pending));
     }
@@ -235,7 +236,7 @@ void Wills::retry_later(Pending pending) {
 
 void Wills::report_failure(const Client& client, const std::string& reason) {
   ++services_.discards.failed_wills;
-  // Many wills tend to fail for the same reason.
+  // Log at most once per second, because many wills tend to fail for the same reason.
   if (services_.time.now < next_warning_at_) return;
   next_warning_at_ = services_.time.now + std::chrono::seconds(1);
   services_.log.warn("mqtt_will_dropped",

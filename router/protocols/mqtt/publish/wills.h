@@ -31,12 +31,13 @@ struct Will {
 };
 
 /// Publishes the wills of the connections that have ended, each after its delay and with the rights
-/// that its user has at that time. A token's rights last for the will, because the token's expiry
-/// may be what ends the connection. Wills are kept only in memory.
+/// that its user has at that time. An expired token still authorizes the will, because its expiry
+/// may have ended the connection. Wills are kept only in memory.
 ///
-/// A will that meets a lack of space or an unavailable node is retried under the same producer id,
-/// for as long as the shards can recognize it as a duplicate. A retained will is not retried over a
-/// newer value, such as that of its device under a new client id. Not thread-safe.
+/// If a will fails for lack of space or because a node is unavailable, it is retried under the same
+/// producer id, for as long as the shards can detect a duplicate. A retained will is not retried
+/// once a client has retained a newer message on its topic. The retry would overwrite that message,
+/// which may come from the same device under a new client id. Not thread-safe.
 class Wills {
  public:
   /// Calls `on_finished` when is_publishing() ends for a will.
@@ -54,7 +55,8 @@ class Wills {
   /// Drops the waiting wills of the virtual hosts that are deleted or being deleted.
   void on_vhost_closed();
   void on_tick();
-  /// Returns true if it may have used the session core.
+  /// Ends the finished attempts, and starts the due wills. Returns true if that may have given the
+  /// session core new work.
   bool end_iteration();
   bool empty() const { return bytes_ == 0; }
 
@@ -75,7 +77,8 @@ class Wills {
   };
 
   static Key key_of(const Client& client) { return {client.vhost, client.id}; }
-  /// Returns true if the virtual host's wills leave enough memory to the others.
+  /// Returns true if the virtual host is within its share of the memory for wills. Otherwise its
+  /// wills get neither a delay nor a retry.
   bool may_wait(const std::string& vhost) const;
   void wait(Pending pending);
   Pending take_waiting(std::uint64_t number);
@@ -86,9 +89,10 @@ class Wills {
   bool is_outdated(const Pending& pending) const;
   void make_due(Pending pending);
   void start(Pending pending);
-  /// Ends an attempt.
+  /// Ends an attempt, and schedules a retry if its error is retryable.
   void finish(Pending pending, Outcome outcome);
-  /// Drops the will instead if there is no time or memory for that.
+  /// Schedules the next attempt. Drops the will instead if its retry period has ended, the router
+  /// is stopping, or may_wait() is false.
   void retry_later(Pending pending);
   void report_failure(const Client& client, const std::string& reason);
 
@@ -101,8 +105,8 @@ class Wills {
   std::map<std::uint64_t, Running> running_;
   /// The numbers of the wills in `waiting_`, and of the retries in `running_`.
   std::set<std::pair<Key, std::uint64_t>> cancellable_;
-  std::multiset<Key> unfinished_;  // of the first attempts in `due_` and `running_`
-  std::vector<std::uint64_t> woken_;
+  std::multiset<Key> unfinished_;     // of the first attempts in `due_` and `running_`
+  std::vector<std::uint64_t> woken_;  // the running wills whose publishers need a poll()
   std::uint64_t last_number_ = 0;
   std::uint64_t bytes_ = 0;  // of all wills
   std::map<std::string, std::uint64_t> bytes_by_vhost_;

@@ -51,18 +51,19 @@ struct Services : WireServices {
   Discards discards;
   Refusals refusals{time};
   /// The newest retained copy that awaits its outcome, by virtual host and topic. Only its message
-  /// may be repeated, or the topic's value would go back. See MessageSender.
+  /// may be repeated, or subscribers would get an older value after a newer one. See MessageSender.
   std::map<std::string, const void*> newest_copies;
   struct WillTopic {
     std::size_t wills = 0;
-    std::uint64_t client_messages = 0;  // the retained ones that clients have sent to the topic
+    std::uint64_t client_messages = 0;  // counts the messages that clients have retained on it
   };
-  /// The topics of the retained wills that are being published or retried. See Wills.
-  std::map<std::pair<std::string, std::string>, WillTopic>
-      will_topics;  // by virtual host and topic
+  /// The topics of the retained wills that are being published or retried, by virtual host and
+  /// topic. See Wills.
+  std::map<std::pair<std::string, std::string>, WillTopic> will_topics;
 };
 
-/// Returns what is still full, if a publish was refused for a lack of space that has not ended.
+/// Returns the resource that is still full, if `refusal` reports a lack of space that has not
+/// ended.
 std::optional<v1::ThrottleReason> lasting_shortage(const Services& services,
                                                    const std::string& vhost,
                                                    const Outcome& refusal);
