@@ -400,7 +400,7 @@ LinkServer::Options Node::link_options() const {
       std::min(config.limits.node_publish_window_bytes,
                std::max(MemoryShares{self_.memory_limit}.publish_window_bytes(),
                         config.limits.max_message_bytes));
-  options.held_bytes = 2 * options.publish_window_bytes;
+  options.deferred_bytes = 2 * options.publish_window_bytes;
   options.pid = static_cast<std::uint32_t>(::getpid());
   options.machine = machine_name();
   return options;

@@ -22,8 +22,8 @@ void PeerDispatch::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
   parts_.catalog.on_peer_lost(peer, identity);
 }
 
-void PeerDispatch::on_peer_held(PeerId peer, bool held) {
-  parts_.memory.on_peer_held(peer, held);
+void PeerDispatch::on_peer_deferred(PeerId peer, bool deferred) {
+  parts_.memory.on_peer_deferred(peer, deferred);
 }
 
 Step PeerDispatch::prepare(const v1::PeerFrame& frame) {
@@ -82,8 +82,8 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
       return {};
     case v1::PeerFrame::kCatalogApplied:
       parts_.catalog.feed().on_applied(peer, CatalogIndex(frame.catalog_applied().index()));
-      if (frame.catalog_applied().has_vouched_index())
-        parts_.catalog.on_vouched(CatalogIndex(frame.catalog_applied().vouched_index()));
+      if (frame.catalog_applied().has_reported_index())
+        parts_.catalog.on_index_reported(CatalogIndex(frame.catalog_applied().reported_index()));
       return {};
     case v1::PeerFrame::kTransfer:
       parts_.placement.incoming().on_message(peer, frame.transfer(), bodies);

@@ -34,7 +34,7 @@ class PeerDispatch final : public PeerHandler {
   void on_peer_up(PeerId peer, const PeerIdentity& identity) override;
   void on_peer_lost(PeerId peer, const PeerIdentity& identity) override;
   /// Applies pending policy changes to the queues that the frame uses.
-  void on_peer_held(PeerId peer, bool held) override;
+  void on_peer_deferred(PeerId peer, bool deferred) override;
   Step prepare(const v1::PeerFrame& frame) override;
   Status on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bodies) override;
 

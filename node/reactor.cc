@@ -60,7 +60,7 @@ bool Reactor::run_iteration() {
   parts_.catalog.publish(now_);
   if (parts_.replicator.take_state_changed() || parts_.catalog.leads() != reported_leading_ ||
       parts_.catalog.leader_may_be_active() != reported_reaching_leader_ ||
-      parts_.catalog.vouched() != reported_vouched_) {
+      parts_.catalog.reported_index() != last_reported_index_) {
     report_state();
   }
   if (!draining_ && parts_.placement.has_new_records()) parts_.placement.step();
@@ -143,8 +143,8 @@ void Reactor::report_state() {
   state.set_catalog_is_slow(reported_leading_ && catalog_is_slow_);
   reported_reaching_leader_ = parts_.catalog.leader_may_be_active();
   state.set_reaches_catalog_leader(reported_reaching_leader_);
-  reported_vouched_ = parts_.catalog.vouched();
-  state.set_vouched_catalog_index(reported_vouched_.value);
+  last_reported_index_ = parts_.catalog.reported_index();
+  state.set_reported_catalog_index(last_reported_index_.value);
   state.set_catalog_term(parts_.catalog.state().leader().catalog_term());
   state.set_resize_ms(static_cast<std::uint64_t>(parts_.catalog.partitions().longest_drain(now_) /
                                                  std::chrono::milliseconds(1)));

@@ -89,7 +89,7 @@ class Reactor {
   bool reported_blocked_ = false;
   bool reported_leading_ = false;
   bool reported_reaching_leader_ = false;
-  CatalogIndex reported_vouched_;
+  CatalogIndex last_reported_index_;
   CatalogIndex proposed_at_tick_;  // the catalog's last proposal at the previous tick
   bool catalog_is_slow_ = false;   // see NodeState
   bool stopping_ = false;

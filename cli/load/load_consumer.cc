@@ -48,8 +48,8 @@ void LoadConsumer::run() {
     const TimePoint now = clock_.now();
     for (std::size_t i = 0; i < batch->size(); ++i) {
       const std::string_view body = batch->body(i);
-      if (body.size() < kStampBytes) continue;
-      const Duration latency = now - read_stamp(body);
+      if (body.size() < kTimestampBytes) continue;
+      const Duration latency = now - read_timestamp(body);
       latency_.record(static_cast<std::uint64_t>(std::max<std::int64_t>(0, latency.count())));
     }
     if ((*batch)[0].redelivered()) redelivered_.fetch_add(batch->size(), std::memory_order_relaxed);

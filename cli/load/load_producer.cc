@@ -20,12 +20,12 @@ constexpr std::chrono::milliseconds kStopPollInterval{100};
 
 }  // namespace
 
-void write_stamp(std::string& body, TimePoint time) {
-  if (body.size() < kStampBytes) return;
+void write_timestamp(std::string& body, TimePoint time) {
+  if (body.size() < kTimestampBytes) return;
   store_le(body.data(), static_cast<std::uint64_t>(time.time_since_epoch().count()));
 }
 
-TimePoint read_stamp(std::string_view body) {
+TimePoint read_timestamp(std::string_view body) {
   return TimePoint(Duration(static_cast<std::int64_t>(load_le<std::uint64_t>(body.data()))));
 }
 
@@ -112,7 +112,7 @@ client::Status LoadProducer::publish_all(client::Publisher& publisher,
       if (finished(time)) break;
     }
     sent_at_[publisher.next_seq() & (sent_at_.size() - 1)] = time;
-    write_stamp(body, time);
+    write_timestamp(body, time);
     const auto seq = publisher.publish(headers[queue], body);
     if (!seq) {
       if (seq.error().code == client::ErrorCode::kWindowFull) continue;

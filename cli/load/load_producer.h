@@ -70,9 +70,9 @@ class LoadProducer {
   std::string rejection_;
 };
 
-/// The first kStampBytes of a body hold its send time. Smaller bodies have no timestamp.
-inline constexpr std::size_t kStampBytes = 8;
-void write_stamp(std::string& body, TimePoint time);
-TimePoint read_stamp(std::string_view body);
+/// The first kTimestampBytes of a body hold its send time. Smaller bodies have no timestamp.
+inline constexpr std::size_t kTimestampBytes = 8;
+void write_timestamp(std::string& body, TimePoint time);
+TimePoint read_timestamp(std::string_view body);
 
 }  // namespace segue::cli

@@ -39,7 +39,7 @@ constexpr auto kReloadedKeys = std::to_array<std::string_view>({
     "logging.level",
 });
 
-/// Returns true if `key` can be reloaded, within the limits of hold_back().
+/// Returns true if `key` can be reloaded, within the limits of revert_unsafe_changes().
 bool is_reloaded(std::string_view key) {
   return key.starts_with("replication.") || key == "nodes[].zone" ||
          std::ranges::count(kReloadedKeys, key) > 0;
@@ -64,9 +64,9 @@ std::optional<std::size_t> own_element(const ConfigKey& key, const ClusterConfig
   return 0;
 }
 
-/// Takes back the edits that go too far for keys which can otherwise be reloaded.
-void hold_back(const ClusterConfig& running, const LimitsConfig& at_start, ClusterConfig& edited,
-               ReloadPlan& plan) {
+/// Reverts the edits of reloadable keys whose new values require a restart.
+void revert_unsafe_changes(const ClusterConfig& running, const LimitsConfig& at_start,
+                           ClusterConfig& edited, ReloadPlan& plan) {
   std::vector<std::string>& need_restart = plan.need_restart;
   // Sockets and flow-control windows were sized for these two limits.
   for (const auto& [key, limit] :
@@ -140,7 +140,7 @@ ReloadPlan plan_reload(const ClusterConfig& running, ClusterConfig edited,
                        const LimitsConfig& at_start, const std::string& id) {
   ReloadPlan plan{running};
   if (running.find_router(id) != nullptr) edited.replication = running.replication;
-  hold_back(running, at_start, edited, plan);
+  revert_unsafe_changes(running, at_start, edited, plan);
   ClusterConfig scratch = running;
   for (const ConfigKey& key : config_keys()) {
     const auto from = own_element(key, edited, id);

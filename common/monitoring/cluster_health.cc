@@ -136,9 +136,9 @@ void add_replication_alarms(const v1::ClusterStatusOk& cluster, std::vector<Alar
 
 void add_certificate_alarms(const v1::ClusterStatusOk& cluster, std::vector<Alarm>& alarms) {
   std::map<std::string, Validity> certificates;  // by member
-  const auto add = [&](const std::string& member, const auto& holder) {
-    if (holder.certificate_expires_ms() != 0)
-      certificates[member] = {holder.certificate_issued_ms(), holder.certificate_expires_ms()};
+  const auto add = [&](const std::string& member, const auto& process) {
+    if (process.certificate_expires_ms() != 0)
+      certificates[member] = {process.certificate_issued_ms(), process.certificate_expires_ms()};
   };
   for (const auto& node : cluster.nodes()) add(node.id(), node);
   for (const v1::RouterDescription& router : cluster.routers()) {

@@ -126,15 +126,15 @@ std::uint64_t HeadersExchange::match_step(const RoutedMessage& message, std::siz
   unconditional_.append_to(targets);
   ++matches_;
   std::uint64_t work = 0;
-  std::vector<const Condition*> held;
+  std::vector<const Condition*> met;
   std::string key;
   const auto look_up = [&](std::string_view name, const v1::FieldValue& value) {
     set_condition_key(key, name, value);
     work += RoutingBudget::header_work(key.size());
     const auto found = conditions_.find(key);
     if (found == conditions_.end()) return;
-    found->second.held_at = matches_;
-    held.push_back(&found->second);
+    found->second.met_at = matches_;
+    met.push_back(&found->second);
   };
   for (const auto& [name, value] : message.properties.headers()) {
     look_up(name, v1::FieldValue::default_instance());
@@ -143,16 +143,16 @@ std::uint64_t HeadersExchange::match_step(const RoutedMessage& message, std::siz
       look_up(name, other);
     }
   }
-  const auto holds = [&](const Conditions::value_type* condition) {
+  const auto is_met = [&](const Conditions::value_type* condition) {
     work += kConditionWork;
-    return condition->second.held_at == matches_;
+    return condition->second.met_at == matches_;
   };
-  for (const Condition* condition : held) {
+  for (const Condition* condition : met) {
     for (const Binding* binding : condition->indexed) {
       work += kConditionWork;
       // An x-match=any binding is indexed under each of its conditions.
       if (std::exchange(binding->tried_at, matches_) == matches_) continue;
-      if (!binding->all || std::ranges::all_of(binding->conditions, holds)) {
+      if (!binding->all || std::ranges::all_of(binding->conditions, is_met)) {
         targets.push_back(binding->target);
       }
     }

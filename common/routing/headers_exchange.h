@@ -40,7 +40,7 @@ class HeadersExchange final : public ExchangeRouter {
   /// A header name and a required value, shared by the bindings that test it.
   struct Condition {
     std::size_t uses = 0;
-    std::uint64_t held_at = 0;  // the last match in which the condition held
+    std::uint64_t met_at = 0;  // the last match in which the condition was met
     std::set<const Binding*> indexed;
   };
   using Conditions = StringMap<Condition>;

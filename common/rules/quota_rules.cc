@@ -14,9 +14,9 @@
 namespace segue {
 namespace {
 
-// A virtual host may hold this many times the catalog memory that it leaves free.
-constexpr std::uint64_t kHeldPerFreeByte = 4;
-// A virtual host is small if it holds less than the average divided by this number.
+// A virtual host may use this many times the catalog memory that it leaves free.
+constexpr std::uint64_t kChargedPerFreeByte = 4;
+// A virtual host is small if it uses less than the average divided by this number.
 constexpr std::uint64_t kSmallVhostDivisor = 8;
 // Fits the 10,000 subscriptions that a session may have, if their filters have 150 bytes.
 constexpr std::uint64_t kMaxSessionBytes = 80 << 20;
@@ -90,29 +90,29 @@ Status check_memory_share(const CatalogState& state, const CatalogLimits& limits
                           const std::string& vhost, std::uint64_t added, bool adds_partitions) {
   const std::uint64_t limit = limits.memory_bytes;
   if (vhost.empty()) {
-    // This share ignores what the virtual hosts hold, so that none can lock an administrator out.
+    // This share ignores what the virtual hosts use, so that none can lock an administrator out.
     if (limit == 0 || state.objects_in(vhost).memory_bytes + added <= limit / 2) return {};
     return Status(Code::kResourceError,
                   "users, permissions, virtual hosts and operator policies take half of the "
                   "catalog's memory; delete some, or raise memory_limit");
   }
-  const std::uint64_t held =
+  const std::uint64_t charged =
       state.objects_in(vhost).memory_bytes + pattern_memory(state.policies().size(vhost)) + added;
   const std::uint64_t total =
       state.memory_bytes() + pattern_memory(state.policies().size()) + added;
   // A small virtual host may grow even when memory is short, so that large ones cannot lock it out.
-  // All small ones together hold less than 1 / kSmallVhostDivisor of the catalog.
-  if (held * kSmallVhostDivisor * state.vhost_count() < total) return {};
+  // All small ones together use less than 1 / kSmallVhostDivisor of the catalog.
+  if (charged * kSmallVhostDivisor * state.vhost_count() < total) return {};
   if (!limits.memory_shortage.empty()) return Status(Code::kResourceError, limits.memory_shortage);
   // A virtual host without neighbors may grow until memory is short. Its partitions may not, or one
   // policy could use up the memory that its consumers and further queues need.
   if (limit == 0 || (!adds_partitions && !has_neighbors(state, vhost))) return {};
-  if (held <= kHeldPerFreeByte * (limit - std::min(limit, total))) return {};
+  if (charged <= kChargedPerFreeByte * (limit - std::min(limit, total))) return {};
   return Status(Code::kResourceError,
                 fmt::format("virtual host {} has reached its share of the catalog's memory ({} of "
                             "{}); delete queues, exchanges, bindings or policies, or raise "
                             "memory_limit",
-                            quoted_name(vhost), human_bytes(held), human_bytes(limit)));
+                            quoted_name(vhost), human_bytes(charged), human_bytes(limit)));
 }
 
 /// Keeps one device from using up the catalog, which it shares with the rest of its fleet.

@@ -101,7 +101,7 @@ class ClientSocket {
   void close() {
     open_ = false;
     boost::system::error_code ignored;
-    if (!lent_) socket_.close(ignored);
+    if (!is_on_handshake_thread_) socket_.close(ignored);
   }
 
  private:
@@ -125,7 +125,7 @@ class ClientSocket {
   Next before_read_ = Next::kReadable;
   bool anonymous_ = false;
   bool open_ = true;
-  bool lent_ = false;  // the handshake thread is using io_ and the descriptor
+  bool is_on_handshake_thread_ = false;  // that thread is using io_ and the descriptor
 };
 
 }  // namespace segue::tcp

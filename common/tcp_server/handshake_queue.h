@@ -70,7 +70,8 @@ class HandshakeQueue {
     waiting_.remove_if([](const Handshake& handshake) { return !handshake.socket->is_open(); });
     for (auto next = running_.begin(); next != running_.end();) {
       const auto handshake = next++;
-      if (!handshake->socket->lent_ && !handshake->socket->is_open()) remove(handshake);
+      if (!handshake->socket->is_on_handshake_thread_ && !handshake->socket->is_open())
+        remove(handshake);
     }
     while (!waiting_.empty() && steps_ < kMaxQueuedSteps) {
       // Prefer the address with the fewest handshakes, and then the newest connection. A new client
@@ -101,7 +102,7 @@ class HandshakeQueue {
   bool make_room_for(const Handshake& waiting) {
     const int own = running_beside(waiting);
     const auto is_replaceable = [&, now = Clock::now()](const Handshake& handshake) {
-      if (handshake.socket->lent_ || now < handshake.overdue_at) return false;
+      if (handshake.socket->is_on_handshake_thread_ || now < handshake.overdue_at) return false;
       // The factor keeps addresses with about equal shares from displacing each other.
       return !handshake.socket->io_->has_answered() || running_beside(handshake) > 2 * own + 1;
     };
@@ -114,7 +115,7 @@ class HandshakeQueue {
 
   void step(Position handshake) {
     if (!worker_) worker_.emplace(1);
-    handshake->socket->lent_ = true;
+    handshake->socket->is_on_handshake_thread_ = true;
     ++steps_;
     boost::asio::post(*worker_, [this, handshake, &io = *handshake->socket->io_] {
       std::string failure;
@@ -125,7 +126,7 @@ class HandshakeQueue {
 
   void on_step(Position handshake, Next next, const std::string& failure) {
     ClientSocket& socket = *handshake->socket;
-    socket.lent_ = false;
+    socket.is_on_handshake_thread_ = false;
     --steps_;
     if (socket.is_open() && (next == Next::kReadable || next == Next::kWritable)) {
       handshake->overdue_at = std::min(handshake->overdue_at, Clock::now() + kGracePeriod);

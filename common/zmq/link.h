@@ -29,7 +29,7 @@ class Link {
   void set_heartbeat(Duration heartbeat) { heartbeat_ = heartbeat; }
 
   /// Records an outgoing frame and returns its sequence number.
-  std::uint64_t stamp(TimePoint now) {
+  std::uint64_t next_sequence(TimePoint now) {
     last_sent_ = now;
     if (acknowledged_ >= timed_frame_) {
       timed_frame_ = sent_ + 1;

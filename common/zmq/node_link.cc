@@ -170,7 +170,7 @@ bool NodeLink::send(v1::PeerFrame& frame, const std::vector<SharedBytes>& bodies
 bool NodeLink::transmit(v1::PeerFrame& frame, const std::vector<SharedBytes>& bodies,
                         TimePoint now) {
   frame.mutable_link()->set_epoch(link_->epoch());
-  frame.mutable_link()->set_sequence(link_->stamp(now));
+  frame.mutable_link()->set_sequence(link_->next_sequence(now));
   if (transport_.send_frame(frame, bodies)) return true;
   if (const std::string broken = transport_.broken(); !broken.empty()) {
     lose_connection(broken, transport_.cause(), now);
@@ -229,7 +229,7 @@ Duration NodeLink::next_backoff() {
 
 bool NodeLink::send_last(v1::PeerFrame& frame, TimePoint now) {
   frame.mutable_link()->set_epoch(link_->epoch());
-  frame.mutable_link()->set_sequence(link_->stamp(now));
+  frame.mutable_link()->set_sequence(link_->next_sequence(now));
   return transport_.send(frame.SerializeAsString(), {});
 }
 

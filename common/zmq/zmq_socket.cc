@@ -134,22 +134,22 @@ int io_threads_for(int cores) {
   return std::clamp(cores - 1, 1, kMaxIoThreads);
 }
 
-struct ZmqContext::Holder {
+struct ZmqContext::Impl {
   zmq::context_t context;
 };
 
-ZmqContext::ZmqContext(int io_threads) : holder_(std::make_unique<Holder>()) {
-  holder_->context.set(zmq::ctxopt::io_threads, io_threads);
-  holder_->context.set(zmq::ctxopt::max_sockets, 16384);
+ZmqContext::ZmqContext(int io_threads) : impl_(std::make_unique<Impl>()) {
+  impl_->context.set(zmq::ctxopt::io_threads, io_threads);
+  impl_->context.set(zmq::ctxopt::max_sockets, 16384);
 }
 
 ZmqContext::~ZmqContext() = default;
 
-struct ZmqSocket::Holder {
-  Holder(zmq::context_t& context, Kind of)
+struct ZmqSocket::Impl {
+  Impl(zmq::context_t& context, Kind of)
       : socket(context, of == Kind::kDealer ? zmq::socket_type::dealer : zmq::socket_type::router),
         kind(of) {}
-  ~Holder() {
+  ~Impl() {
     // Stop the monitor first, or ZeroMQ's I/O thread could block forever on sending an event.
     if (events) zmq_socket_monitor(socket.use().handle(), nullptr, 0);
   }
@@ -172,8 +172,8 @@ Result<ZmqSocket> ZmqSocket::create(ZmqContext& context, Kind kind, const Option
 }
 
 ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
-    : holder_(std::make_unique<Holder>(context.holder_->context, kind)) {
-  zmq::socket_t& socket = holder_->socket.use();
+    : impl_(std::make_unique<Impl>(context.impl_->context, kind)) {
+  zmq::socket_t& socket = impl_->socket.use();
   socket.set(zmq::sockopt::sndhwm,
              kind == Kind::kRouter ? kMaxUnsentMessages : options.high_water_mark);
   socket.set(zmq::sockopt::rcvhwm, options.high_water_mark);
@@ -202,7 +202,7 @@ ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
                      ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL |
                      ZMQ_EVENT_HANDSHAKE_FAILED_AUTH;
   zmq::socket_t& monitor =
-      holder_->events.emplace(context.holder_->context, zmq::socket_type::pair).use();
+      impl_->events.emplace(context.impl_->context, zmq::socket_type::pair).use();
   if (zmq_socket_monitor(socket.handle(), name.c_str(), events) != 0) throw zmq::error_t();
   monitor.set(zmq::sockopt::linger, 0);
   // Leave the event queue unbounded, because a full queue would block ZeroMQ's I/O thread.
@@ -215,7 +215,7 @@ ZmqSocket::ZmqSocket(ZmqSocket&&) noexcept = default;
 ZmqSocket& ZmqSocket::operator=(ZmqSocket&&) noexcept = default;
 
 void ZmqSocket::set_server_security(const std::string& zap_domain, const std::string& secret_key) {
-  zmq::socket_t& socket = holder_->socket.use();
+  zmq::socket_t& socket = impl_->socket.use();
   socket.set(zmq::sockopt::zap_domain, zap_domain);
   socket.set(zmq::sockopt::curve_server, !secret_key.empty());
   if (!secret_key.empty()) socket.set(zmq::sockopt::curve_secretkey, secret_key);
@@ -254,7 +254,7 @@ Status ZmqSocket::bind(const std::string& endpoint) {
 
 Status ZmqSocket::bind_address(const std::string& address, const std::string& endpoint) {
   try {
-    holder_->socket.use().bind(address);
+    impl_->socket.use().bind(address);
     return Status::ok();
   } catch (const zmq::error_t& error) {
     return Status(error.num() == EADDRINUSE ? Code::kResourceError : Code::kInvalidConfig,
@@ -264,7 +264,7 @@ Status ZmqSocket::bind_address(const std::string& address, const std::string& en
 
 Status ZmqSocket::connect(const std::string& endpoint) {
   try {
-    holder_->socket.use().connect(endpoint);
+    impl_->socket.use().connect(endpoint);
     return Status::ok();
   } catch (const zmq::error_t& error) {
     return Status(Code::kInvalidConfig,
@@ -274,7 +274,7 @@ Status ZmqSocket::connect(const std::string& endpoint) {
 
 std::string ZmqSocket::bound_endpoint() const {
   // An IPv6 socket reports IPv4 addresses as tcp://[::ffff:127.0.0.1]:5680. Undo that mapping.
-  std::string endpoint = holder_->socket.use().get(zmq::sockopt::last_endpoint);
+  std::string endpoint = impl_->socket.use().get(zmq::sockopt::last_endpoint);
   constexpr std::string_view kMapped = "[::ffff:";
   const std::size_t at = endpoint.find(kMapped);
   const std::size_t end = endpoint.find(']');
@@ -287,11 +287,11 @@ std::string ZmqSocket::bound_endpoint() const {
 bool ZmqSocket::send(std::string_view peer, std::string header,
                      const std::vector<SharedBytes>& bodies, bool with_bodies,
                      const ByteCounter& unsent) {
-  zmq::socket_t& socket = holder_->socket.use();
+  zmq::socket_t& socket = impl_->socket.use();
   const bool more = with_bodies || !bodies.empty();
   try {
     const auto first = zmq::send_flags::dontwait | zmq::send_flags::sndmore;
-    if (holder_->kind == Kind::kRouter) {
+    if (impl_->kind == Kind::kRouter) {
       // The first frame is the peer's routing id. Sending it fails if the peer is gone or its queue
       // is full. Once ZeroMQ accepts this frame, it accepts the rest of the message.
       if (!socket.send(zmq::const_buffer(peer.data(), peer.size()), first)) return false;
@@ -310,19 +310,19 @@ bool ZmqSocket::send(std::string_view peer, std::string header,
 void ZmqSocket::send_frames(const std::vector<std::string>& frames) {
   for (const std::string& frame : frames) {
     const int flags = ZMQ_DONTWAIT | (&frame == &frames.back() ? 0 : ZMQ_SNDMORE);
-    while (zmq_send(holder_->socket.use().handle(), frame.data(), frame.size(), flags) < 0) {
+    while (zmq_send(impl_->socket.use().handle(), frame.data(), frame.size(), flags) < 0) {
       if (zmq_errno() != EINTR) return;
     }
   }
 }
 
 void ZmqSocket::set_linger(std::chrono::milliseconds linger) {
-  holder_->socket.use().set(zmq::sockopt::linger, static_cast<int>(linger.count()));
+  impl_->socket.use().set(zmq::sockopt::linger, static_cast<int>(linger.count()));
 }
 
 bool ZmqSocket::receive(WireMessage& message, Origin* origin) {
   zmq::message_t frame;
-  if (!holder_->socket.receive(frame)) return false;
+  if (!impl_->socket.receive(frame)) return false;
   message.peer.clear();
   message.header = {};
   message.bodies = {};
@@ -330,8 +330,8 @@ bool ZmqSocket::receive(WireMessage& message, Origin* origin) {
   message.disconnected = false;
   message.frame = nullptr;
   bool more = frame.more();
-  const auto next_frame = [&] { more = holder_->socket.receive(frame) && frame.more(); };
-  if (holder_->kind == Kind::kRouter) {
+  const auto next_frame = [&] { more = impl_->socket.receive(frame) && frame.more(); };
+  if (impl_->kind == Kind::kRouter) {
     message.peer.assign(frame.data<char>(), frame.size());
     if (!more) {
       message.malformed = true;
@@ -350,14 +350,14 @@ bool ZmqSocket::receive(WireMessage& message, Origin* origin) {
 }
 
 std::vector<std::string> ZmqSocket::receive_frames() {
-  return read_frames(holder_->socket);
+  return read_frames(impl_->socket);
 }
 
 std::optional<ZmqSocket::Event> ZmqSocket::next_event() {
-  const std::vector<std::string> frames = read_frames(*holder_->events);
+  const std::vector<std::string> frames = read_frames(*impl_->events);
   if (frames.empty()) return std::nullopt;
   // The next receive() must find the messages that arrived before this event.
-  holder_->socket.use();
+  impl_->socket.use();
   std::uint16_t type = 0;
   std::int32_t value = 0;
   SEGUE_CHECK(frames[0].size() == sizeof type + sizeof value);
@@ -403,7 +403,7 @@ void Wakeup::clear() {
   [[maybe_unused]] const ssize_t read_bytes = read(fd_, &count, sizeof count);
 }
 
-struct Poller::Holder {
+struct Poller::Impl {
   static constexpr std::size_t kMaxReady = 256;
 
   const int epoll = epoll_create1(EPOLL_CLOEXEC);
@@ -413,24 +413,24 @@ struct Poller::Holder {
   bool sockets_are_idle = false;
 };
 
-Poller::Poller() : holder_(std::make_unique<Holder>()) {
-  SEGUE_CHECK(holder_->epoll >= 0);
+Poller::Poller() : impl_(std::make_unique<Impl>()) {
+  SEGUE_CHECK(impl_->epoll >= 0);
 }
 
 Poller::~Poller() {
-  close(holder_->epoll);
+  close(impl_->epoll);
 }
 
 void Poller::add(ZmqSocket& socket) {
-  for (PolledSocket* part : socket.holder_->parts()) {
-    holder_->sockets.push_back(part);
+  for (PolledSocket* part : socket.impl_->parts()) {
+    impl_->sockets.push_back(part);
     add_fd(part->descriptor());
   }
 }
 
 void Poller::remove(ZmqSocket& socket) {
-  for (PolledSocket* part : socket.holder_->parts()) {
-    std::erase(holder_->sockets, part);
+  for (PolledSocket* part : socket.impl_->parts()) {
+    std::erase(impl_->sockets, part);
     remove_fd(part->descriptor());
   }
 }
@@ -448,57 +448,57 @@ bool Poller::change_events(int fd, std::uint32_t from, std::uint32_t to) {
   epoll_event event{to, {.fd = fd}};
   // A descriptor without events is removed, because epoll would keep reporting its errors.
   const int operation = to == 0 ? EPOLL_CTL_DEL : from == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD;
-  return epoll_ctl(holder_->epoll, operation, fd, &event) == 0;
+  return epoll_ctl(impl_->epoll, operation, fd, &event) == 0;
 }
 
 void Poller::wake_within(Duration timeout) {
-  holder_->max_timeout = std::min(holder_->max_timeout, timeout);
+  impl_->max_timeout = std::min(impl_->max_timeout, timeout);
 }
 
 int Poller::fd() const {
-  return holder_->epoll;
+  return impl_->epoll;
 }
 
 Duration Poller::prepare_wait(Duration timeout) {
-  timeout = std::min(timeout, std::exchange(holder_->max_timeout, Duration::max()));
+  timeout = std::min(timeout, std::exchange(impl_->max_timeout, Duration::max()));
   const bool may_block = timeout > Duration::zero() &&
-                         std::ranges::all_of(holder_->sockets, &PolledSocket::prepare_poll);
+                         std::ranges::all_of(impl_->sockets, &PolledSocket::prepare_poll);
   return may_block ? std::min<Duration>(timeout, std::chrono::hours(24)) : Duration::zero();
 }
 
 void Poller::wait(Duration timeout) {
   const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(prepare_wait(timeout)).count();
-  std::array<epoll_event, Holder::kMaxReady> events;
-  const int count = epoll_wait(holder_->epoll, events.data(), static_cast<int>(events.size()),
+  std::array<epoll_event, Impl::kMaxReady> events;
+  const int count = epoll_wait(impl_->epoll, events.data(), static_cast<int>(events.size()),
                                static_cast<int>(wait_ms));
-  holder_->ready.clear();
-  holder_->sockets_are_idle = count >= 0;
+  impl_->ready.clear();
+  impl_->sockets_are_idle = count >= 0;
   if (count < 0) {
     SEGUE_CHECK(errno == EINTR);
     return;
   }
   for (const epoll_event& event : std::span(events).first(static_cast<std::size_t>(count))) {
-    holder_->ready.push_back({event.data.fd, event.events});
+    impl_->ready.push_back({event.data.fd, event.events});
   }
   const auto now = PolledSocket::Clock::now();
-  for (PolledSocket* socket : holder_->sockets) {
-    holder_->sockets_are_idle &= socket->on_polled(may_be_ready(socket->descriptor()), now);
+  for (PolledSocket* socket : impl_->sockets) {
+    impl_->sockets_are_idle &= socket->on_polled(may_be_ready(socket->descriptor()), now);
   }
 }
 
 bool Poller::sockets_are_idle() const {
-  return holder_->sockets_are_idle;
+  return impl_->sockets_are_idle;
 }
 
 std::span<const Poller::Ready> Poller::ready() const {
-  return holder_->ready;
+  return impl_->ready;
 }
 
 bool Poller::may_be_ready(int fd) const {
-  for (const Ready& ready : holder_->ready) {
+  for (const Ready& ready : impl_->ready) {
     if (ready.fd == fd) return true;
   }
-  return holder_->ready.size() == Holder::kMaxReady;
+  return impl_->ready.size() == Impl::kMaxReady;
 }
 
 ShutdownSignals::ShutdownSignals() {

@@ -35,8 +35,8 @@ class ZmqContext {
 
  private:
   friend class ZmqSocket;
-  struct Holder;
-  std::unique_ptr<Holder> holder_;
+  struct Impl;
+  std::unique_ptr<Impl> impl_;
 };
 
 /// One ZeroMQ message: a protobuf frame, optionally followed by a frame of message bodies.
@@ -154,11 +154,11 @@ class ZmqSocket {
 
  private:
   friend class Poller;
-  struct Holder;
+  struct Impl;
   /// Binds a numeric `address`. `endpoint` is the original spelling, for error messages.
   Status bind_address(const std::string& address, const std::string& endpoint);
 
-  std::unique_ptr<Holder> holder_;
+  std::unique_ptr<Impl> impl_;
 };
 
 /// Lets other threads wake an event loop from Poller::wait(). A signal stays pending until clear().
@@ -227,8 +227,8 @@ class Poller {
   Duration prepare_wait(Duration timeout);
 
  private:
-  struct Holder;
-  std::unique_ptr<Holder> holder_;
+  struct Impl;
+  std::unique_ptr<Impl> impl_;
 };
 
 /// Delivers SIGTERM and SIGINT through a descriptor, and ignores SIGPIPE. Create it before starting

@@ -30,9 +30,9 @@ SharedBytes MemoryBudget::track(const SharedBytes& bytes, std::size_t extra) {
 
 MessageBatchPtr MemoryBudget::track(MessageBatchPtr batch, std::size_t bytes) {
   const MessageBatch* raw = batch.get();
-  auto holder = std::make_shared<const std::pair<MessageBatchPtr, MemoryAccount::Charge>>(
+  auto owner = std::make_shared<const std::pair<MessageBatchPtr, MemoryAccount::Charge>>(
       std::move(batch), MemoryAccount::Charge(account_, bytes));
-  return MessageBatchPtr(std::move(holder), raw);
+  return MessageBatchPtr(std::move(owner), raw);
 }
 
 void MemoryBudget::set_process_bytes(std::uint64_t bytes) {
@@ -42,13 +42,13 @@ void MemoryBudget::set_process_bytes(std::uint64_t bytes) {
 storage::LoadedMessages MemoryBudget::tracked(const storage::LoadedMessages& loaded) {
   storage::LoadedMessages counted = loaded;
   MessageBatchPtr raw;
-  MessageBatchPtr held;
+  MessageBatchPtr charged;
   for (MessageRun& run : counted.runs) {
     if (run.batch != raw) {
       raw = run.batch;
-      held = track(raw, raw->memory_bytes());
+      charged = track(raw, raw->memory_bytes());
     }
-    run.batch = held;
+    run.batch = charged;
   }
   return counted;
 }

@@ -64,12 +64,12 @@ class ReplicaBalancer {
       nodes_[id] = {id, zone.empty() ? unused : zone_numbers.emplace(zone, unused).first->second};
     }
     for (std::uint16_t shard = 0; shard < shards.size(); ++shard) {
-      std::vector<Node*>& holders = holders_.emplace_back();
+      std::vector<Node*>& replicas = replicas_.emplace_back();
       for (const std::string& id : shards[shard]) {
         Node& node = nodes_.at(id);
         ++node.replicas;
-        if (holders.size() >= fixed) node.movable.push_back(ShardId(shard));
-        holders.push_back(&node);
+        if (replicas.size() >= fixed) node.movable.push_back(ShardId(shard));
+        replicas.push_back(&node);
       }
     }
   }
@@ -82,9 +82,9 @@ class ReplicaBalancer {
       std::ranges::sort(open, {}, [](Node* node) { return std::tie(node->replicas, node->id); });
       relieve_fullest(open);
     }
-    NodesByShard shards(holders_.size());
-    for (std::size_t shard = 0; shard < holders_.size(); ++shard) {
-      for (const Node* node : holders_[shard]) shards[shard].push_back(node->id);
+    NodesByShard shards(replicas_.size());
+    for (std::size_t shard = 0; shard < replicas_.size(); ++shard) {
+      for (const Node* node : replicas_[shard]) shards[shard].push_back(node->id);
     }
     return shards;
   }
@@ -149,7 +149,7 @@ class ReplicaBalancer {
   bool can_move(ShardId shard, const Node& source, const Node& target) const {
     int in_source_zone = 0;
     int in_target_zone = 0;
-    for (const Node* other : holders_[shard.value]) {
+    for (const Node* other : replicas_[shard.value]) {
       if (other == &target) return false;
       if (other == &source) continue;
       in_source_zone += other->zone == source.zone;
@@ -159,7 +159,7 @@ class ReplicaBalancer {
   }
 
   void apply(const Move& move, Node& target) {
-    *std::ranges::find(holders_[move.shard.value], move.source) = &target;
+    *std::ranges::find(replicas_[move.shard.value], move.source) = &target;
     --move.source->replicas;
     std::erase(move.source->movable, move.shard);
     ++target.replicas;
@@ -167,7 +167,7 @@ class ReplicaBalancer {
   }
 
   std::map<std::string, Node> nodes_;
-  std::vector<std::vector<Node*>> holders_;  // by shard
+  std::vector<std::vector<Node*>> replicas_;  // by shard
 };
 
 /// Returns one node for each shard, by rendezvous hashing and then balancing.

@@ -45,7 +45,7 @@ class CatalogFeed {
   /// Returns the last index that `peer` has applied, or nullopt if it is not a follower. The index
   /// is UINT64_MAX if the follower has diverged.
   std::optional<CatalogIndex> applied_by(PeerId peer) const;
-  /// Withholds the replies to changes after `limit`, until the limit is raised.
+  /// Defers the replies to changes after `limit`, until the limit is raised.
   void set_completion_limit(CatalogIndex limit);
   /// Changes Options::leads.
   void set_leads(bool leads) { options_.leads = leads; }

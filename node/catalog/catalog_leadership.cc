@@ -27,15 +27,15 @@ bool CatalogLeadership::is_current(TimePoint now) const {
   return !leader_.has_resigned() && stale_detector_.at(now) == v1::CATALOG_FRESHNESS_CURRENT;
 }
 
-bool CatalogLeadership::holds_back(TimePoint now) const {
-  return (definitions_.has_value() && definitions_->holds_catalog_back()) ||
-         stale_detector_.holds_back(now);
+bool CatalogLeadership::defers_feed(TimePoint now) const {
+  return (definitions_.has_value() && definitions_->defers_feed()) ||
+         stale_detector_.defers_feed(now);
 }
 
 void CatalogLeadership::on_tick(CatalogRole& role, TimePoint now) {
   if (leader_.has_resigned()) return;
   leader_.on_tick(now);
-  if (!is_current(now) || holds_back(now)) return;
+  if (!is_current(now) || defers_feed(now)) return;
   if (const auto successor = members_.on_tick(now)) role.on_draining(leader_, *successor);
 }
 

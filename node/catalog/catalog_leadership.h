@@ -41,7 +41,7 @@ class CatalogLeadership {
   /// Returns true if the catalog is known to be the newest, and accepts changes.
   bool is_current(TimePoint now) const;
   /// Returns true if the catalog must not be sent to the followers yet.
-  bool holds_back(TimePoint now) const;
+  bool defers_feed(TimePoint now) const;
 
   /// See the functions of the same names in NodeCatalog.
   void on_tick(CatalogRole& role, TimePoint now);

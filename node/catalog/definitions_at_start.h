@@ -46,7 +46,7 @@ class DefinitionsAtStart {
   /// Returns true while the catalog must not be sent to routers and other nodes, because the
   /// definitions are only partly applied. Becomes false when all objects are processed, or when a
   /// log write fails.
-  bool holds_catalog_back() const { return first_pass_; }
+  bool defers_feed() const { return first_pass_; }
 
  private:
   enum class State : std::uint8_t { kSubmitting, kWaiting, kDone };

@@ -269,8 +269,8 @@ void NodeCatalog::on_peer_up(PeerId peer, const PeerIdentity& identity) {
 
 void NodeCatalog::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
   peers_.erase(peer);
-  // This node may be the one that is cut off. Routers that are still connected vouch again.
-  if (identity.ending == LinkEnding::kSilence) vouched_ = {};
+  // This node may be the one that is cut off. Routers that are still connected report again.
+  if (identity.ending == LinkEnding::kSilence) reported_index_ = {};
   const std::optional<CatalogIndex> applied = feed().applied_by(peer);
   if (leads() && identity.kind == v1::PEER_KIND_ROUTER && applied && identity.expires_at) {
     absent_routers_.add(identity.id, *applied, *identity.expires_at);
@@ -381,10 +381,10 @@ void NodeCatalog::publish(TimePoint now) {
   // During a pause of this node, the leader may have returned, made changes and failed again.
   const std::int64_t wall_ms = parts_.clock.wall_ms();
   const bool was_paused = wall_ms - std::exchange(published_at_ms_, wall_ms) > kMaxUnnoticedPauseMs;
-  if (reaches_leader() || was_paused) vouched_ = {};
+  if (reaches_leader() || was_paused) reported_index_ = {};
   limit_completions(now);
   if (leads()) feed().set_freshness(leadership_->stale_detector().at(now));
-  if (!leads() || !leadership_->holds_back(now)) feed().end_iteration();
+  if (!leads() || !leadership_->defers_feed(now)) feed().end_iteration();
   copy_.file().on_iteration(now, stopping_);
   for (const auto& [reply, outcome] : std::exchange(replies_, {})) reply(outcome);
 }

@@ -76,12 +76,12 @@ class NodeCatalog {
   bool reaches_leader() const { return leads() || (follower_ && follower_->reaches_leader()); }
   /// Returns true if reaches_leader(), or if a connected router may still reach the leader.
   bool leader_may_be_active() const;
-  /// Records a router's CatalogApplied.vouched_index.
-  void on_vouched(CatalogIndex index) {
-    vouched_ = index.value == 0 ? index : std::max(vouched_, index);
+  /// Records a router's CatalogApplied.reported_index.
+  void on_index_reported(CatalogIndex index) {
+    reported_index_ = index.value == 0 ? index : std::max(reported_index_, index);
   }
-  /// See NodeState.vouched_catalog_index.
-  CatalogIndex vouched() const { return vouched_; }
+  /// See NodeState.reported_catalog_index.
+  CatalogIndex reported_index() const { return reported_index_; }
   /// Returns true once the node has seen that its copy of a replicated catalog has entries that the
   /// leader has replaced. The node must then stay out of replication.
   bool has_diverged() const { return diverged_; }
@@ -175,7 +175,7 @@ class NodeCatalog {
   /// Passes the numbers of nodes and routers on to the components that depend on them.
   void update_members();
   void update_own_membership();
-  /// Withholds the replies to changes that a router with a valid lease lacks.
+  /// Defers the replies to changes that a router with a valid lease lacks.
   void limit_completions(TimePoint now);
 
   Options options_;
@@ -203,7 +203,7 @@ class NodeCatalog {
   /// True once MemoryDataCenter has been told that the catalog is up to date. Prevents telling it
   /// twice.
   bool loaded_ = false;
-  CatalogIndex vouched_;
+  CatalogIndex reported_index_;
   std::int64_t published_at_ms_ = 0;  // the wall time of the previous publish()
   /// True during shutdown. Changes are then written to catalog.db immediately.
   bool stopping_ = false;

@@ -60,7 +60,7 @@ class PartitionKeeper {
   Step advance(QueueId id, Sealed& sealed, TimePoint now);
   /// Reports the keys that a draining partition of `queue` still has, if the catalog lists others.
   void report_keys(const v1::QueueDefinition& queue, QueueId id, Sealed& sealed, TimePoint now);
-  /// Logs one warning if the partition's backlog holds up a resize for 10 s.
+  /// Logs one warning if the partition's backlog delays a resize for 10 s.
   void warn_if_delayed(const v1::QueueDefinition& partition, Sealed& sealed, TimePoint now);
   void send(const v1::PartitionOp& request, TimePoint now, TimePoint& due);
 

@@ -39,7 +39,7 @@ class StaleLeaderDetector {
   /// Returns true if the leader must not send its newly created catalog to followers yet. A node
   /// that has not connected may still have the original catalog. A follower that accepted the new
   /// one could not switch back without restarting.
-  bool holds_back(TimePoint now) const {
+  bool defers_feed(TimePoint now) const {
     return new_catalog_ && at(now) == v1::CATALOG_FRESHNESS_UNKNOWN;
   }
   /// Returns why the leader is stale, or an empty string. A stale leader refuses changes until it

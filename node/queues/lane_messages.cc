@@ -52,7 +52,8 @@ void LaneMessages::track_ready_bytes(const storage::MessageStore* disk) {
   if (std::exchange(sizes_, disk) == disk) return;
   ready_bytes_ = 0;
   if (disk == nullptr) return;
-  for (const RangeSet* requeued : {&sets_->requeued, &sets_->back.messages(), &held().messages()}) {
+  for (const RangeSet* requeued :
+       {&sets_->requeued, &sets_->back.messages(), &deferred().messages()}) {
     for (const auto& [first, last] : requeued->ranges()) {
       ready_bytes_ += window_.body_bytes(id_, {first, last}, *disk);
     }
@@ -71,7 +72,7 @@ std::optional<Sequence> LaneMessages::oldest_ready(const storage::MessageStore& 
   if (ready_ == 0) return {};
   std::optional<NumberRange> head =
       sets_->requeued.empty() ? undelivered_head(disk) : sets_->requeued.front();
-  for (const RangeSet* other : {&sets_->back.messages(), &held().messages()}) {
+  for (const RangeSet* other : {&sets_->back.messages(), &deferred().messages()}) {
     if (!other->empty() && (!head || other->front().first < head->first)) head = other->front();
   }
   if (!head) return {};
@@ -96,10 +97,10 @@ Status LaneMessages::check_counts(const storage::MessageStore& disk, Phase phase
     // message that is in two of them, or is no longer available, makes the counts differ.
     RangeSet taken = ready;
     taken.remove({cursor_.value, std::max(cursor_, window_.end()).value});
-    for (const RangeSet* passed : {&requeued(), &sets_->back.messages(), &held().messages()}) {
+    for (const RangeSet* passed : {&requeued(), &sets_->back.messages(), &deferred().messages()}) {
       std::uint64_t available = 0;
       for (const auto& [first, last] : passed->ranges()) available += taken.remove({first, last});
-      expect("requeued or held messages", passed->count(), available);
+      expect("requeued or deferred messages", passed->count(), available);
     }
     for (const auto& [first, last] : taken.ranges()) ready.remove({first, last});
     expect("ready messages", ready_, ready.count());
@@ -308,10 +309,10 @@ void LaneMessages::hand_over(v1::LaneHandover& saved) {
   saved.set_unacked(unacked_);
   restore_positions({1, cursor_.value});
   write_ranges(sets_->requeued.ranges(), saved.mutable_requeued());
-  write_ranges(held().messages().ranges(), saved.mutable_held());
+  write_ranges(deferred().messages().ranges(), saved.mutable_deferred());
   write_ranges(replaced().ranges(), saved.mutable_replaced());
   end_replaced({1, cursor_.value});
-  if (sets_.allocated()) sets_.edit().held = {};
+  if (sets_.allocated()) sets_.edit().deferred = {};
   std::size_t unlimited = SIZE_MAX;
   save_backoffs({1, UINT64_MAX}, unlimited, *saved.mutable_resting());
   redeliveries_.hand_over(saved);
@@ -330,7 +331,8 @@ bool LaneMessages::can_resume(const v1::LaneHandover& saved) const {
     });
   };
   return saved.cursor() <= window_.end().value && saved.unacked() < saved.cursor() &&
-         all_below(saved.requeued(), saved.cursor()) && all_below(saved.held(), saved.cursor()) &&
+         all_below(saved.requeued(), saved.cursor()) &&
+         all_below(saved.deferred(), saved.cursor()) &&
          all_below(saved.replaced(), saved.cursor()) &&
          all_below(saved.released(), window_.end().value) &&
          all_below(saved.resting(), window_.end().value);
@@ -345,8 +347,8 @@ void LaneMessages::resume(const v1::LaneHandover& saved) {
     sets_.edit().requeued.add({range.first(), range.last()});
     count_bytes(range);
   }
-  for (const v1::Range& range : saved.held()) {
-    sets_.edit().held.add_unchecked({range.first(), range.last()});
+  for (const v1::Range& range : saved.deferred()) {
+    sets_.edit().deferred.add_unchecked({range.first(), range.last()});
     count_bytes(range);
   }
   for (const v1::Range& range : saved.replaced())
@@ -378,7 +380,8 @@ LaneMessages::Next LaneMessages::next(std::uint32_t max_count, std::int64_t now_
   if (!sets_.allocated()) return next_undelivered(max_count, now_ms);
   if (!by_sequence_ && has_requeued())
     return next_requeued(sets_->requeued.front(), max_count, now_ms);
-  if (const auto range = held().first_unchecked()) return next_requeued(*range, max_count, now_ms);
+  if (const auto range = deferred().first_unchecked())
+    return next_requeued(*range, max_count, now_ms);
   if (by_sequence_ || requeued_count() == 0) return next_undelivered(max_count, now_ms);
   Next next = next_undelivered(max_count, now_ms);
   const std::uint64_t position = sets_->back.position();
@@ -404,14 +407,14 @@ void LaneMessages::restore_positions(NumberRange range) {
 
 void LaneMessages::gather_ready(NumberRange range) {
   restore_positions(range);
-  if (held().messages().empty()) return;
+  if (deferred().messages().empty()) return;
   Sets& sets = sets_.edit();
-  while (const auto part = sets.held.extract(range)) sets.requeued.add(*part);
+  while (const auto part = sets.deferred.extract(range)) sets.requeued.add(*part);
 }
 
 void LaneMessages::remove_passed(NumberRange range) {
   sets_.edit().requeued.remove(range);
-  sets_.edit().held.remove(range);
+  sets_.edit().deferred.remove(range);
 }
 
 LaneMessages::Next LaneMessages::next_at(Sequence sequence, std::uint32_t max_count,
@@ -542,13 +545,13 @@ void LaneMessages::skip(const MessageRun& run) {
   sets_.edit().requeued.add(range);
 }
 
-void LaneMessages::hold_awaited(const MessageRun& run) {
+void LaneMessages::defer_awaited(const MessageRun& run) {
   Sets& sets = sets_.edit();
   std::uint32_t count = 0;
   for (; count < run.count; ++count) {
-    const auto hash = sets.held.awaited()->find(run.batch->header(run.begin + count));
+    const auto hash = sets.deferred.awaited()->find(run.batch->header(run.begin + count));
     if (!hash) break;
-    sets.held.add(run.first.value + count, *hash);
+    sets.deferred.add(run.first.value + count, *hash);
   }
   if (count == 0) return;
   if (run.first < cursor_) {
@@ -653,7 +656,7 @@ void LaneMessages::skip_to(Sequence sequence) {
 }
 
 std::optional<NumberRange> LaneMessages::find_head(const storage::MessageStore& disk) {
-  const RangeSet& waiting = held().messages();
+  const RangeSet& waiting = deferred().messages();
   if (!waiting.empty() && (!has_requeued() || waiting.front().first < requeued().front().first))
     return waiting.front();
   if (has_requeued()) return sets_->requeued.front();
@@ -782,7 +785,7 @@ bool LaneMessages::is_ready(Sequence sequence, const storage::MessageStore& disk
   return !find_waiting({sequence.value, sequence.value}, disk).empty() &&
          (sequence >= cursor_ || sets_->requeued.contains(sequence.value) ||
           sets_->back.messages().contains(sequence.value) ||
-          held().messages().contains(sequence.value));
+          deferred().messages().contains(sequence.value));
 }
 
 std::optional<NumberRange> LaneMessages::first_unsettled(NumberRange range,
@@ -843,8 +846,8 @@ std::optional<LaneMessages::LoadPlan> LaneMessages::plan_load(std::uint64_t wind
 
 std::optional<LaneMessages::LoadPlan> LaneMessages::plan_gap_load(std::uint64_t window) const {
   // Messages whose keys were released are delivered before those in the gap.
-  if (const auto first = held().first_unchecked(); first && !window_.find_in_memory(*first))
-    return plan_requeued_load(held().messages(), *first);
+  if (const auto first = deferred().first_unchecked(); first && !window_.find_in_memory(*first))
+    return plan_requeued_load(deferred().messages(), *first);
   if (!window_.has_gap() || window_.read_ahead_bytes() >= window) return std::nullopt;
   return LoadPlan{window_.gap_begin(), Sequence{window_.gap_end().value - 1}, false};
 }
@@ -870,7 +873,7 @@ std::vector<NumberRange> LaneMessages::finish_load(const LoadPlan& plan,
   std::vector<NumberRange> lost;
   if (plan.requeued) {
     finish_requeued_load(requeued(), plan, loaded, lost);
-    finish_requeued_load(held().messages(), plan, loaded, lost);
+    finish_requeued_load(deferred().messages(), plan, loaded, lost);
     for (const NumberRange& range : lost) {
       remove_passed(range);
       on_lost(range.count());

@@ -13,13 +13,13 @@
 #include "common/base/status.h"
 #include "common/base/step.h"
 #include "common/messages/message_batch.h"
+#include "node/queues/messages/back_requeues.h"
 #include "node/queues/messages/dead_letters.h"
+#include "node/queues/messages/deferred_messages.h"
 #include "node/queues/messages/expiry_state.h"
-#include "node/queues/messages/held_messages.h"
 #include "node/queues/messages/lazy.h"
 #include "node/queues/messages/message_window.h"
 #include "node/queues/messages/redelivery_tracker.h"
-#include "node/queues/messages/requeue_line.h"
 #include "node/queues/messages/retry_schedule.h"
 #include "node/queues/proposal_state.h"
 #include "node/queues/queue_stats.h"
@@ -36,7 +36,7 @@ enum class QueueDurability : std::uint8_t { kTransient, kInterval, kSync };
 /// sub-queue for one priority, or for delayed messages; Queue is the queue that clients see.
 ///
 /// The cursor separates messages that were handed out from those that were not. A message before
-/// the cursor is ready only if it was requeued or is held for a resize. Requeued messages are
+/// the cursor is ready only if it was requeued or is deferred for a resize. Requeued messages are
 /// delivered first, unless they were requeued at the back. A message at or after the cursor is
 /// ready unless it is unavailable: dead-lettered, in retry backoff, or waiting for its removal to
 /// commit.
@@ -86,12 +86,12 @@ class LaneMessages {
   bool has_requeued() const { return !sets_->requeued.empty(); }
   /// Returns the number of ready messages that the cursor has not reached.
   std::uint64_t undelivered() const {
-    return ready_ - std::min(requeued_count() + held().messages().count(), ready_);
+    return ready_ - std::min(requeued_count() + deferred().messages().count(), ready_);
   }
-  const HeldMessages& held() const { return sets_->held; }
+  const DeferredMessages& deferred() const { return sets_->deferred; }
   /// Returns false if no message is ready, or if all ready messages wait for an old partition.
   bool has_deliverable() const {
-    return ready_ > held().messages().count() || held().first_unchecked();
+    return ready_ > deferred().messages().count() || deferred().first_unchecked();
   }
   std::uint64_t in_backoff() const { return sets_->backoff.count(); }
   /// Returns when the earliest retry backoff ends, or kNever.
@@ -149,7 +149,7 @@ class LaneMessages {
 
   // ---- Checkpoints and recovery
 
-  /// Fills `state` for a checkpoint. Returns false if the queue never held a message.
+  /// Fills `state` for a checkpoint. Returns false if the queue never had a message.
   bool save(v1::QueueState& state) const;
   using SavedBackoffs = google::protobuf::RepeatedPtrField<v1::RestingRange>;
   /// Saves the retry backoffs within `range`, which save() omits. Each uses one unit of `budget`.
@@ -215,11 +215,11 @@ class LaneMessages {
   void skip(const MessageRun& run);
   /// Sets the keys that must wait for an old partition, and releases all others.
   void await_keys(std::shared_ptr<const AwaitedKeys> keys) {
-    if (keys || sets_.allocated()) sets_.edit().held.await(std::move(keys));
+    if (keys || sets_.allocated()) sets_.edit().deferred.await(std::move(keys));
   }
   /// Passes over the leading messages of `run`, from next(), whose keys are awaited. They stay
   /// ready, and next() returns them again once their keys are released.
-  void hold_awaited(const MessageRun& run);
+  void defer_awaited(const MessageRun& run);
   /// Marks the messages in `run` as delivered and unacknowledged. They must be a prefix of the
   /// messages from next() or next_at().
   void take(const MessageRun& run);
@@ -289,7 +289,8 @@ class LaneMessages {
   struct LoadPlan {
     Sequence from;
     Sequence through;
-    /// True if the read fetches requeued or held messages. False if it prefetches undelivered ones.
+    /// True if the read fetches requeued or deferred messages. False if it prefetches undelivered
+    /// ones.
     bool requeued = false;
   };
   /// Returns the next range to read from disk. The goal is to keep about `window` bytes of upcoming
@@ -310,20 +311,20 @@ class LaneMessages {
   /// others are ready. These sets hold the exceptions.
   struct Sets {
     RangeSet requeued;  // requeued or skipped messages that are waiting for delivery
-    RequeueLine back;   // messages requeued at the back; they move to `requeued` in their turn
+    BackRequeues back;  // messages requeued at the back; they move to `requeued` in their turn
     RangeSet removing;  // undelivered messages whose removal is waiting to commit
     RangeSet dying;
     RangeSet replaced;
     DeadLetters dead;
     RetrySchedule backoff;
-    HeldMessages held;
+    DeferredMessages deferred;
     /// The sequence number of a requeued message that next_at() did not find in memory. It tells
     /// plan_load() what to read from disk.
     Sequence wanted{0};
 
     bool empty() const {
       return requeued.empty() && back.empty() && removing.empty() && dying.empty() &&
-             dead.empty() && backoff.empty() && held.empty() && replaced.empty();
+             dead.empty() && backoff.empty() && deferred.empty() && replaced.empty();
     }
   };
 
@@ -341,7 +342,7 @@ class LaneMessages {
   NumberRange advance_back();
   /// Returns the messages in `range` that were requeued at the back to their original positions.
   void restore_positions(NumberRange range);
-  /// Moves the messages in `range` that are held or at the back to the requeued ones.
+  /// Moves the messages in `range` that are deferred or at the back to the requeued ones.
   void gather_ready(NumberRange range);
   /// Forgets ready messages before the cursor, without changing the counts.
   void remove_passed(NumberRange range);

@@ -27,12 +27,12 @@ bool any_lane(const Queue& queue, bool fair, bool (*has)(const Lane&)) {
 
 /// Returns true if the lane's messages must come before the newer ones in other lanes. With groups,
 /// unacknowledged messages count too, because another consumer must not get their keys.
-bool holds_back(const Lane& lane) {
+bool blocks_other_lanes(const Lane& lane) {
   return lane.messages.has_deliverable() || (lane.groups && lane.messages.unacked() > 0);
 }
 
-bool holds_or_awaits(const Lane& lane) {
-  return holds_back(lane) || lane.messages.ready() > 0 || lane.awaits_commit();
+bool is_in_use(const Lane& lane) {
+  return blocks_other_lanes(lane) || lane.messages.ready() > 0 || lane.awaits_commit();
 }
 
 /// Returns true if both priorities of a quorum queue have ready messages.
@@ -92,13 +92,13 @@ std::span<Lane* const> Queue::fair_lanes() const {
 
 void Queue::choose_append_lanes() {
   if (appends_fair != settings.kind.is_fair() &&
-      !any_lane(*this, settings.kind.is_fair(), holds_or_awaits))
+      !any_lane(*this, settings.kind.is_fair(), is_in_use))
     appends_fair = settings.kind.is_fair();
 }
 
 Queue::Turn Queue::next_lane_turn() {
   const std::span<Lane* const> fair = fair_lanes();
-  if (fair.empty() || any_lane(*this, !appends_fair, holds_back) == appends_fair)
+  if (fair.empty() || any_lane(*this, !appends_fair, blocks_other_lanes) == appends_fair)
     return next_priority_turn();
   const auto had_turn = [this](const Lane* lane) {
     return priority_of_lane(lane->messages.id()) >= last_fair_lane;
@@ -116,7 +116,7 @@ Queue::Turn Queue::next_drop() {
   const auto length = [](const Lane* lane) { return lane->messages.ready(); };
   const Turn turn = next_turn();
   if (turn.lane.messages.ready() == 0 && !lanes.empty()) {
-    // All messages are held for a resize, so no lane has a turn.
+    // All messages are deferred for a resize, so no lane has a turn.
     Lane* const longest = std::ranges::max(lanes, {}, length);
     return {length(longest) > messages.ready() ? *longest : *this, kFairTurnMessages};
   }

@@ -145,13 +145,13 @@ struct Queue : Lane {
   /// selects the longest, so that a noisy key does not displace the others.
   Turn next_drop();
   std::span<Lane* const> fair_lanes() const;
-  /// Brings `appends_fair` in line with x-fair, unless the lanes that it selects still hold
+  /// Updates `appends_fair` to match x-fair, unless the lanes that it selects still hold
   /// messages from before the previous change. Call before adding messages.
   void choose_append_lanes();
   /// Returns true for a new partition that does not know yet which keys its parents still have.
-  bool awaits_all_keys() const { return settings.awaits_parents && !messages.held().awaited(); }
+  bool awaits_all_keys() const { return settings.awaits_parents && !messages.deferred().awaited(); }
   /// Returns true if the queue must deliver nothing at the moment.
-  bool withholds_deliveries() const { return settings.paused || awaits_all_keys(); }
+  bool defers_deliveries() const { return settings.paused || awaits_all_keys(); }
   Lane& front_lane() { return next_turn().lane; }
   /// Gives a fair lane its turn back, because no client has seen the messages that it delivered.
   void restore_turn(const Lane& lane);
@@ -210,7 +210,7 @@ struct Queue : Lane {
     return readers ? static_cast<std::uint32_t>(readers->consumers.size()) : 0;
   }
   void drop_readers_if_unused() {
-    if (!readers || !readers->consumers.empty() || !readers->line.empty()) return;
+    if (!readers || !readers->consumers.empty() || !readers->candidates.empty()) return;
     if (readers->gets.empty()) readers.reset();
   }
 

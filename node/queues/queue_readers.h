@@ -40,9 +40,9 @@ struct QueueReaders {
   ///
   /// A cancelled consumer may stay until it has settled its deliveries. Its successor then receives
   /// any requeued messages before newer ones.
-  using LineKey = std::tuple<std::int64_t, std::int64_t, std::uint64_t>;
-  std::map<LineKey, Consumer*> line;
-  Consumer* active = nullptr;  // a member of `line`, unless that is empty
+  using CandidateKey = std::tuple<std::int64_t, std::int64_t, std::uint64_t>;
+  std::map<CandidateKey, Consumer*> candidates;
+  Consumer* active = nullptr;  // a member of `candidates`, unless that is empty
   /// False while `active` is only the best candidate so far, and receives no messages.
   bool is_decided = false;
   std::deque<WaitingGet> gets;
@@ -66,18 +66,18 @@ struct QueueReaders {
       ++node_consumers_;
     }
   }
-  /// Adds `consumer` to `line`. One that returns after a failure gets its former position, and its
-  /// former role unless that has been given to another consumer.
-  void join_line(Consumer& consumer, const v1::Subscribe& terms, std::int64_t now_ms) {
-    consumer.in_line_of_ = consumer.queue();
-    consumer.line_position_ = ++last_position_;
+  /// Adds `consumer` to `candidates`. One that returns after a failure gets its former position,
+  /// and its former role unless that has been given to another consumer.
+  void add_candidate(Consumer& consumer, const v1::Subscribe& terms, std::int64_t now_ms) {
+    consumer.candidate_of_ = consumer.queue();
+    consumer.candidate_position_ = ++last_position_;
     consumer.subscribed_ms_ =
         terms.subscribed_ms() > 0 ? observe(terms.subscribed_ms()) : next_time(now_ms);
     consumer.activated_ms_ = is_decided ? 0 : observe(terms.activated_ms());
-    line[key_of(consumer)] = &consumer;
+    candidates[key_of(consumer)] = &consumer;
     if (is_decided) return;
     if (active == nullptr || consumer.activated_ms_ > active->activated_ms_) active = &consumer;
-    if (active->activated_ms_ == 0) active = line.begin()->second;
+    if (active->activated_ms_ == 0) active = candidates.begin()->second;
   }
   /// Gives the role to `active`.
   void decide(std::int64_t now_ms) {
@@ -85,29 +85,31 @@ struct QueueReaders {
     active->activated_ms_ = next_time(now_ms);
   }
   /// Unsubscribes `consumer`. In a single-active-consumer queue, it keeps its position until
-  /// leave_line() is called.
+  /// remove_candidate() is called.
   void remove(const Consumer& consumer) {
     node_consumers_ -= consumers.erase({consumer.peer(), consumer.number()});
   }
-  /// Removes `consumer` from `line`. If it was active, the first of the others becomes active.
-  void leave_line(Consumer& consumer) {
-    line.erase(key_of(consumer));
-    consumer.in_line_of_ = nullptr;
+  /// Removes `consumer` from `candidates`. If it was active, the first of the others becomes
+  /// active.
+  void remove_candidate(Consumer& consumer) {
+    candidates.erase(key_of(consumer));
+    consumer.candidate_of_ = nullptr;
     if (active != &consumer) return;
-    active = line.empty() ? nullptr : line.begin()->second;
+    active = candidates.empty() ? nullptr : candidates.begin()->second;
     is_decided = false;
   }
   /// Detaches the active and standby consumers from this queue. They can outlive a deleted queue,
   /// so they must not keep a pointer to it.
-  void end_line() {
-    for (const auto& [position, consumer] : line) consumer->in_line_of_ = nullptr;
-    line.clear();
+  void clear_candidates() {
+    for (const auto& [position, consumer] : candidates) consumer->candidate_of_ = nullptr;
+    candidates.clear();
     active = nullptr;
   }
 
  private:
-  static LineKey key_of(const Consumer& consumer) {
-    return {-std::int64_t{consumer.priority()}, consumer.subscribed_ms_, consumer.line_position_};
+  static CandidateKey key_of(const Consumer& consumer) {
+    return {-std::int64_t{consumer.priority()}, consumer.subscribed_ms_,
+            consumer.candidate_position_};
   }
   /// Returns a time from a peer, limited so that next_time() cannot overflow.
   std::int64_t observe(std::int64_t time_ms) {

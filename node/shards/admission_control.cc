@@ -81,12 +81,12 @@ void AdmissionControl::check_disk(const storage::DiskStats& stats, TimePoint now
 
 void AdmissionControl::choose_disk_advice(MessageBytes messages, std::uint64_t garbage_bytes,
                                           bool replaces_copies) {
-  const std::uint64_t held = messages.queues + messages.streams;
+  const std::uint64_t stored = messages.queues + messages.streams;
   if (replaces_copies) {
     disk_advice_ = "wait while the node replaces its outdated replicas with smaller copies";
-  } else if (garbage_bytes > std::max(held, disk_shortage_)) {
+  } else if (garbage_bytes > std::max(stored, disk_shortage_)) {
     disk_advice_ = "most of the data is garbage; see `segue gc status`, and resume it if paused";
-  } else if (held <= disk_shortage_) {
+  } else if (stored <= disk_shortage_) {
     disk_advice_ =
         "removing messages would not free enough; enlarge the volume or remove other files";
   } else if (messages.streams > messages.queues) {

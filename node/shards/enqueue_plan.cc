@@ -40,9 +40,9 @@ std::size_t EnqueuePlan::quota_room(const Queue& queue) const {
 bool EnqueuePlan::drop_best_effort(Queue& queue, const v1::QueueTarget& target,
                                    Positions& positions) {
   if (!from_client_ || !queue.settings.kind.traits.drops_best_effort) return true;
-  // The headers of the waiting messages are taken to be like those of the new ones.
-  const std::uint64_t held = queue.ready_bytes() + queue.ready() * batch_->overhead_per_message();
-  if (held <= context_.best_effort_queue_bytes) return true;
+  // Assume that the waiting messages have headers of the same size as the new ones.
+  const std::uint64_t queued = queue.ready_bytes() + queue.ready() * batch_->overhead_per_message();
+  if (queued <= context_.best_effort_queue_bytes) return true;
   const std::size_t earlier = dropped_.size();
   Positions kept;
   const std::size_t count = positions.empty() ? batch_->count() : positions.size();

@@ -39,9 +39,9 @@ bool refuse_overflow(Queue& queue, BatchKeys& keys, bool in_order,
   std::uint64_t messages = 0;
   std::uint64_t bytes = 0;
   queue.each_lane([&](const Lane& lane) {
-    const LaneMessages& held = lane.messages;
-    messages += held.ready() + held.proposed().pending_after(held.window().applied_through());
-    bytes += held.ready_bytes() + held.proposed().bytes;
+    const LaneMessages& stored = lane.messages;
+    messages += stored.ready() + stored.proposed().pending_after(stored.window().applied_through());
+    bytes += stored.ready_bytes() + stored.proposed().bytes;
   });
   const std::uint64_t count = positions.empty() ? keys.batch().count() : positions.size();
   std::vector<std::uint32_t> taken;

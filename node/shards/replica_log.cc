@@ -47,11 +47,11 @@ Status ReplicaLog::replay(const storage::ReplayedRecord& record) {
 }
 
 void ReplicaLog::replay_after_gap(const storage::ReplayedRecord& record) {
-  const std::optional<EntryStamp> stamp = EntryStamp::read(record.command.view());
-  if (!stamp || stamp->position.index <= last().index + 1) return;
+  const std::optional<EntryHeader> header = EntryHeader::read(record.command.view());
+  if (!header || header->position.index <= last().index + 1) return;
   commit(last().index);
   trim(applied_, false);
-  base_ = {stamp->position.epoch, stamp->position.index - 1};
+  base_ = {header->position.epoch, header->position.index - 1};
   synced_ = committed_ = applied_ = base_.index;
   (void)add(record.command, record.bodies, record.index);
 }
@@ -139,13 +139,13 @@ void ReplicaLog::lead(std::uint64_t epoch, bool has_data,
 
 Result<LogIndex> ReplicaLog::propose(Proposal proposal) {
   SEGUE_CHECK(leading_epoch_ != 0 && proposal.bodies.size() <= 1);
-  const EntryStamp stamp{{leading_epoch_, last().index + 1}, committed_, catalog_index_().value};
+  const EntryHeader header{{leading_epoch_, last().index + 1}, committed_, catalog_index_().value};
   Entry added{
-      stamp.position,
-      context_.memory.track(SharedBytes::from(stamp.encode() + proposal.command), kSlotBytes),
+      header.position,
+      context_.memory.track(SharedBytes::from(header.encode() + proposal.command), kSlotBytes),
       proposal.bodies.empty() ? SharedBytes() : std::move(proposal.bodies.front())};
   Result<LogIndex> written = write(added, proposal.uses_reserve);
-  if (written) push({std::move(added), stamp.catalog_index, *written, 0, std::nullopt});
+  if (written) push({std::move(added), header.catalog_index, *written, 0, std::nullopt});
   return written;
 }
 
@@ -173,9 +173,9 @@ Status ReplicaLog::add(const SharedBytes& command, const SharedBytes& bodies,
     return Status(Code::kCorruption, fmt::format("an entry after index {} of shard {} {}",
                                                  last().index, state_.id().value, problem));
   };
-  const std::optional<EntryStamp> stamp = EntryStamp::read(command.view());
-  if (!stamp) return invalid("has no position");
-  const LogPosition at = stamp->position;
+  const std::optional<EntryHeader> header = EntryHeader::read(command.view());
+  if (!header) return invalid("has no position");
+  const LogPosition at = header->position;
   if (!active_ && wal_index) synced_ = committed_ = applied_ = base_.index = at.index - 1;
   if (matches(at)) return {};
   if (at.index <= committed_) return invalid("contradicts a committed entry");
@@ -200,8 +200,8 @@ Status ReplicaLog::add(const SharedBytes& command, const SharedBytes& bodies,
   while (last().index >= at.index) slots_.pop_back();
   synced_ = wal_index ? at.index : std::min(synced_, at.index - 1);
   active_ = true;
-  push({std::move(added), stamp->catalog_index, *written, 0, std::move(decoded)});
-  commit(stamp->committed);
+  push({std::move(added), header->catalog_index, *written, 0, std::move(decoded)});
+  commit(header->committed);
   return {};
 }
 

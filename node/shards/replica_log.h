@@ -9,7 +9,7 @@
 #include <string>
 
 #include "node/shards/admission_control.h"
-#include "node/shards/log/entry_stamp.h"
+#include "node/shards/log/entry_header.h"
 #include "node/shards/shard_leader.h"
 #include "node/shards/shard_log.h"
 #include "node/shards/shard_state_machine.h"
@@ -41,7 +41,7 @@ class ReplicaLog final : public ShardLog {
  public:
   struct Entry {
     LogPosition position;
-    SharedBytes command;  // starts with the EntryStamp
+    SharedBytes command;  // starts with the EntryHeader
     SharedBytes bodies;
   };
 
@@ -171,7 +171,7 @@ class ReplicaLog final : public ShardLog {
   Slot& slot(std::uint64_t index) { return slots_.at(index - base_.index - 1); }
   std::uint64_t offset(std::uint64_t index) const;
   std::uint64_t retained_bytes() const { return offset(applied_) - base_offset_; }
-  /// Validates and adds an entry that has an EntryStamp. Writes it to the WAL, unless `wal_index`
+  /// Validates and adds an entry that has an EntryHeader. Writes it to the WAL, unless `wal_index`
   /// shows that it was read from there.
   Status add(const SharedBytes& command, const SharedBytes& bodies,
              std::optional<LogIndex> wal_index);

@@ -14,7 +14,7 @@ void ShardLeader::start(std::unique_ptr<CommandLog> log) {
   time_ms_ = state_.time_ms();
 }
 
-// Holds the logged time while the clock is behind it, so that messages with equal delays or TTLs
+// Freezes the logged time while the clock is behind it, so that messages with equal delays or TTLs
 // stay in order. A larger step back is taken as the correction of a wrong clock. Waiting for such a
 // clock could suspend delays and TTLs for years.
 std::int64_t ShardLeader::next_time_ms() {

@@ -15,7 +15,7 @@
 
 namespace segue::node {
 
-// Replies that are held back until a command commits.
+// Replies that are deferred until a command commits.
 struct DeferredConfirm {
   PeerId peer;
   std::uint64_t batch_id = 0;

@@ -18,8 +18,8 @@ constexpr std::int64_t kBackoffStepMs = 5;
 constexpr int kMaxExpiredPerDelivery = 1000;
 /// One search for a deliverable message checks this many runs for awaited keys, each of at most
 /// this many messages.
-constexpr int kMaxHeldRunsPerDelivery = 64;
-constexpr std::uint32_t kHeldRunMessages = 256;
+constexpr int kMaxDeferredRunsPerDelivery = 64;
+constexpr std::uint32_t kDeferredRunMessages = 256;
 
 /// This many acks are worth a write of their own.
 constexpr std::uint64_t kMaxWaitingAcks = 256;
@@ -189,15 +189,15 @@ void ShardSettler::dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason
 }
 
 LaneMessages::Next ShardSettler::next(Lane& lane, std::uint32_t max_count) {
-  const AwaitedKeys* const awaited = lane.messages.held().awaited().get();
+  const AwaitedKeys* const awaited = lane.messages.deferred().awaited().get();
   if (awaited == nullptr) return next_unexpired(lane, max_count);
   ScanBudget& scans = context_.queues.scans();
   const auto is_awaited = [&](std::string_view header) {
     return awaited->find(header).has_value();
   };
-  for (int runs = 0; runs < kMaxHeldRunsPerDelivery; ++runs) {
+  for (int runs = 0; runs < kMaxDeferredRunsPerDelivery; ++runs) {
     if (scans.exhausted()) return {LaneMessages::Wait::kBusy, {}};
-    LaneMessages::Next next = next_unexpired(lane, kHeldRunMessages);
+    LaneMessages::Next next = next_unexpired(lane, kDeferredRunMessages);
     if (next.wait != LaneMessages::Wait::kNothing) return next;
     MessageRun& run = next.run;
     const std::uint32_t limit = std::min(run.count, max_count);
@@ -206,9 +206,9 @@ LaneMessages::Next ShardSettler::next(Lane& lane, std::uint32_t max_count) {
       run.count = count;
       return next;
     }
-    const std::size_t ranges = lane.messages.held().messages().ranges().size();
+    const std::size_t ranges = lane.messages.deferred().messages().ranges().size();
     if (ranges > context_.memory.shares().max_ranges()) return {};
-    lane.messages.hold_awaited(run.part(0, scans.count_while(run, is_awaited)));
+    lane.messages.defer_awaited(run.part(0, scans.count_while(run, is_awaited)));
   }
   wake(lane);
   return {LaneMessages::Wait::kBusy, {}};
@@ -239,8 +239,8 @@ LaneMessages::Next ShardSettler::next_at(Lane& lane, Sequence sequence, std::uin
 
 void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
   if (found.empty() || lane.awaits_index()) return;
-  // Delivery may have stopped at the limit on held ranges.
-  if (lane.messages.held().awaited()) wake(lane);
+  // Delivery may have stopped at the limit on deferred ranges.
+  if (lane.messages.deferred().awaited()) wake(lane);
   for (const NumberRange& range : lane.messages.withdraw(found)) {
     remove(lane, range, RemovalReason::kExpired);
   }

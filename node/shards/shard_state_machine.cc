@@ -49,14 +49,14 @@ bool save_queue(const Queue& queue, v1::QueueState& saved) {
 }
 
 void save_replica(const ReplicaState& replica, v1::ShardState& state) {
-  state.mutable_stamp()->set_epoch(replica.position.epoch);
-  state.mutable_stamp()->set_index(replica.position.index);
-  state.mutable_stamp()->set_catalog_index(replica.catalog_index);
+  state.mutable_last_entry()->set_epoch(replica.position.epoch);
+  state.mutable_last_entry()->set_index(replica.position.index);
+  state.mutable_last_entry()->set_catalog_index(replica.catalog_index);
   *state.mutable_record() = replica.record;
   replica.retained.save(state);
   state.set_forced_epoch(replica.forced_epoch);
   for (const LogPosition& start : replica.epoch_starts) {
-    v1::EntryStamp& saved = *state.add_epoch_starts();
+    v1::EntryHeader& saved = *state.add_epoch_starts();
     saved.set_epoch(start.epoch);
     saved.set_index(start.index);
   }
@@ -129,12 +129,12 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   if (state.has_seal()) seal_ = SealCommand{state.seal().copy(), state.seal().record_version()};
   time_ms_ = state.time_ms();
   next_dead_number_ = std::max(next_dead_number_, state.next_dead_letter());
-  replica_.position = {state.stamp().epoch(), state.stamp().index()};
-  replica_.catalog_index = state.stamp().catalog_index();
+  replica_.position = {state.last_entry().epoch(), state.last_entry().index()};
+  replica_.catalog_index = state.last_entry().catalog_index();
   replica_.record = state.record();
   replica_.retained.restore(state);
   replica_.forced_epoch = state.forced_epoch();
-  for (const v1::EntryStamp& start : state.epoch_starts()) {
+  for (const v1::EntryHeader& start : state.epoch_starts()) {
     replica_.epoch_starts.push_back({start.epoch(), start.index()});
   }
   for (const v1::CatalogCommand& saved : state.catalog()) {
@@ -336,7 +336,7 @@ Lane& ShardStateMachine::lane_of(Queue& queue, QueueId id) {
   QueueTable::attach(queue, lane);
   if (lane.defined) return lane;
   define_lane(lane, queue.messages.durability(), queue.messages.totals());
-  if (!lane.schedule) lane.messages.await_keys(queue.messages.held().awaited());
+  if (!lane.schedule) lane.messages.await_keys(queue.messages.deferred().awaited());
   return lane;
 }
 

@@ -216,15 +216,15 @@ std::vector<v1::QueueDefinition> served_parts(const CatalogState& catalog,
 }
 
 /// Returns the backup of `owner`, or else that of one of the shard's in-sync replicas.
-Result<const CopiedNode*> find_holder(const std::string& owner, const v1::ShardPlacement& placement,
+Result<const CopiedNode*> find_source(const std::string& owner, const v1::ShardPlacement& placement,
                                       const std::vector<CopiedNode>& backups) {
-  const CopiedNode* holder = nullptr;
+  const CopiedNode* source = nullptr;
   for (const CopiedNode& backup : backups) {
     const std::string& node = backup.manifest.identity.node_id;
     if (node == owner) return &backup;
-    if (is_in_sync(placement.replica_set(), node)) holder = &backup;
+    if (is_in_sync(placement.replica_set(), node)) source = &backup;
   }
-  if (holder != nullptr) return holder;
+  if (source != nullptr) return source;
   return Status(Code::kNotFound,
                 fmt::format("node {} has messages of the queue; collect the backups of all nodes "
                             "in one directory, and specify that",
@@ -249,7 +249,7 @@ Status extract_queue(storage::FileSystem& files, const std::string& backup,
   if (backups.empty()) return storage::read_backup_manifest(files, backup).status();
   SEGUE_ASSIGN_OR_RETURN(catalog, newest_catalog(files, backups));
   RestoredNodes nodes(files, scratch, catalog.index(), progress);
-  const auto leader = find_holder(catalog.leader().id(), catalog.placement(kCatalogShard), backups);
+  const auto leader = find_source(catalog.leader().id(), catalog.placement(kCatalogShard), backups);
   if (leader) {
     SEGUE_ASSIGN_OR_RETURN(node, nodes.open(**leader));
     node->complete_catalog(catalog);
@@ -260,20 +260,20 @@ Status extract_queue(storage::FileSystem& files, const std::string& backup,
                                          quoted_name(name), quoted_name(vhost))};
   }
   const std::vector<v1::QueueDefinition> parts = served_parts(catalog, *queue);
-  std::vector<const CopiedNode*> holders;  // of each part
+  std::vector<const CopiedNode*> sources;  // of each part
   for (const v1::QueueDefinition& part : parts) {
     const auto& placement = catalog.placement(ShardId(static_cast<std::uint16_t>(part.shard())));
-    SEGUE_ASSIGN_OR_RETURN(holder, find_holder(placement.node(), placement, backups));
-    holders.push_back(holder);
+    SEGUE_ASSIGN_OR_RETURN(source, find_source(placement.node(), placement, backups));
+    sources.push_back(source);
   }
-  if (leader && std::ranges::count(holders, *leader) == 0)
+  if (leader && std::ranges::count(sources, *leader) == 0)
     SEGUE_RETURN_IF_ERROR(nodes.discard(**leader));
 
   const std::string path = scratch + "/queue";
   std::ofstream out(path, std::ios::binary);
   SerializeDelimitedToOstream(describe_queue(catalog, *queue), &out);
   for (std::size_t i = 0; i < parts.size(); ++i) {
-    SEGUE_ASSIGN_OR_RETURN(node, nodes.open(*holders[i]));
+    SEGUE_ASSIGN_OR_RETURN(node, nodes.open(*sources[i]));
     SEGUE_RETURN_IF_ERROR(node->write_messages(parts[i], out));
   }
   if (out.flush()) return {};

@@ -9,9 +9,9 @@ namespace {
 // The router reports itself as cut off once only the nodes have reached the catalog leader for this
 // long. A shorter gap is normal after the leader restarts, and must not drive clients away.
 constexpr Duration kCutOffAfter = std::chrono::seconds(3);
-// A router that still reaches the leader withdraws a vouched index as soon as it sees one. Without
+// A router that still reaches the leader withdraws a reported index as soon as it sees one. Without
 // this delay, the two routers would flood each other and the nodes for as long as they disagree.
-constexpr Duration kVouchRepeatDelay = std::chrono::milliseconds(100);
+constexpr Duration kReportRepeatDelay = std::chrono::milliseconds(100);
 
 /// Returns true if the lost `leader` may still serve a router that `witness` does not.
 bool may_serve_other_router(const Node& leader, const Node& witness, const CatalogState& catalog,
@@ -129,12 +129,12 @@ void CatalogFollower::renew_lease() {
   view_.set_lease_end(leader != nullptr ? lease_from(*leader) : lease_without_leader());
   if (leader == nullptr && !tracker_.any_stale() && view_.was_current_at(time_.wall_ms)) {
     if (view_.complete()) {
-      vouch();
+      report_index();
     } else {
-      complete_if_vouched();
+      complete_if_reported();
     }
   } else if (leader != nullptr) {
-    withdraw_vouching();
+    withdraw_reports();
   }
   const auto reaches_leader = [](const auto& entry) {
     return entry.second->up && entry.second->state.reaches_catalog_leader();
@@ -145,30 +145,31 @@ void CatalogFollower::renew_lease() {
   }
 }
 
-void CatalogFollower::vouch() {
+void CatalogFollower::report_index() {
   for (auto& [id, subscription] : followed_) {
     Node* const node = nodes_.find(id);
-    if (node == nullptr || node->state.vouched_catalog_index() >= view_.index().value) continue;
-    if (subscription.vouched == view_.index() && time_.now < subscription.vouch_again_at) continue;
-    subscription.vouched = view_.index();
-    subscription.vouch_again_at = time_.now + kVouchRepeatDelay;
+    if (node == nullptr || node->state.reported_catalog_index() >= view_.index().value) continue;
+    if (subscription.reported == view_.index() && time_.now < subscription.report_again_at)
+      continue;
+    subscription.reported = view_.index();
+    subscription.report_again_at = time_.now + kReportRepeatDelay;
     node->outbox.catalog_applied(view_.index(), view_.index());
   }
 }
 
-void CatalogFollower::withdraw_vouching() {
+void CatalogFollower::withdraw_reports() {
   for (const auto& [id, node] : nodes_.all()) {
-    if (node->up && node->state.vouched_catalog_index() > 0)
+    if (node->up && node->state.reported_catalog_index() > 0)
       node->outbox.catalog_applied(view_.index(), CatalogIndex(0));
   }
 }
 
 // Every connected node must agree. One that has restarted, or has seen the leader again, may be the
 // only sign that the others' index is outdated.
-void CatalogFollower::complete_if_vouched() {
+void CatalogFollower::complete_if_reported() {
   for (const auto& [id, node] : nodes_.all()) {
-    const CatalogIndex vouched(node->state.vouched_catalog_index());
-    if (node->up && (vouched.value == 0 || vouched > view_.index())) return;
+    const CatalogIndex reported(node->state.reported_catalog_index());
+    if (node->up && (reported.value == 0 || reported > view_.index())) return;
   }
   log_.info("catalog_complete_without_leader", {{"index", view_.index()}});
   view_.set_complete();

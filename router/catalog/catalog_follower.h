@@ -52,9 +52,9 @@ class CatalogFollower {
     std::int64_t requested_at_ms = 0;
     /// The node's index according to its latest feed.
     std::optional<CatalogIndex> node_index;
-    /// The index that was last vouched for at the node, and when it may be repeated.
-    CatalogIndex vouched;
-    TimePoint vouch_again_at{};
+    /// The index that was last reported to the node, and when it may be repeated.
+    CatalogIndex reported;
+    TimePoint report_again_at{};
   };
 
   /// Returns until when `node` is certain to treat this router as a follower that has all its
@@ -62,11 +62,11 @@ class CatalogFollower {
   std::int64_t lease_from(const Node& node) const;
   std::int64_t lease_without_leader() const;
   /// Reports to the nodes that a catalog with this router's index is complete.
-  void vouch();
-  /// Takes that back at the nodes that have not noticed the leader's return.
-  void withdraw_vouching();
-  /// Marks the catalog as complete if it has reached the index that other routers have vouched for.
-  void complete_if_vouched();
+  void report_index();
+  /// Withdraws that report at the nodes that have not noticed the leader's return.
+  void withdraw_reports();
+  /// Marks the catalog as complete if it has reached the index that other routers have reported.
+  void complete_if_reported();
   bool follows_leader() const;
   /// Returns true if a snapshot that is newer than the router's catalog is being loaded.
   bool is_loading() const;

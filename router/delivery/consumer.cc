@@ -31,7 +31,7 @@ std::uint64_t max_waiting_acks(const Subscription& subscription, const v1::PeerS
   constexpr std::uint64_t kLimit = 8;
   const auto is_ack = [](const v1::SettledTags& tags) { return tags.outcome() == v1::OUTCOME_ACK; };
   // Room that was granted to a subscription must not stay unused.
-  if (subscription.terms.may_withhold()) return 0;
+  if (subscription.terms.may_return_unsent()) return 0;
   // Only AMQP consumers have a channel. The ZeroMQ clients batch their own acks.
   if (subscription.consumer->channel == 0 || settle.confirm_id() != 0 ||
       subscription.terms.prefetch_bytes() > 0 ||

@@ -180,7 +180,7 @@ void DeliveryFlow::stop(Consumer& consumer) {
 
 void DeliveryFlow::set_window(ConsumerId source, std::uint64_t window) {
   Subscription& subscription = *consumers_.find(source);
-  subscription.terms.set_may_withhold(true);
+  subscription.terms.set_may_return_unsent(true);
   subscription.terms.set_paused(window == 0);
   subscription.terms.set_prefetch_count(window > UINT32_MAX ? 0
                                                             : static_cast<std::uint32_t>(window));
@@ -195,7 +195,7 @@ void DeliveryFlow::send_limits(const Subscription& subscription) {
   limits.set_prefetch_count(subscription.terms.prefetch_count());
   limits.set_prefetch_bytes(subscription.terms.prefetch_bytes());
   limits.set_paused(subscription.terms.paused());
-  limits.set_may_withhold(subscription.terms.may_withhold());
+  limits.set_may_return_unsent(subscription.terms.may_return_unsent());
   routes_.send(*subscription.route, std::move(command));
 }
 

@@ -170,8 +170,8 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   subscription.set_no_ack(consume.no_ack());
   subscription.set_paused(consume.paused());
   // A protocol that controls the flow by pausing returns its excess, which must not be counted.
-  subscription.set_may_withhold(consume.paused() && !consume.no_ack() &&
-                                !subscription.has_stream());
+  subscription.set_may_return_unsent(consume.paused() && !consume.no_ack() &&
+                                     !subscription.has_stream());
   if (subscription.priority() == 0) subscription.set_priority(consume.priority());
   subscription.set_exclusive((consume.exclusive() || consume.displace()) &&
                              !subscription.has_stream());
@@ -411,7 +411,7 @@ void DeliveryPath::unsubscribe_all(const Consumer& consumer, bool interrupted, b
     v1::Unsubscribe terms;
     terms.set_interrupted(interrupted);
     if (consumer.tags)
-      terms.set_withheld_after(number_of(consumer.tags->written_through(subscription.id)));
+      terms.set_unsent_after(number_of(consumer.tags->written_through(subscription.id)));
     if (in_order) {
       terms.set_counted_through(consumer.tags
                                     ? number_of(consumer.tags->oldest_tag(subscription.id))

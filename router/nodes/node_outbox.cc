@@ -147,10 +147,10 @@ void NodeOutbox::catalog_follow(const CatalogPosition& after) {
   frame.sealed = true;
 }
 
-void NodeOutbox::catalog_applied(CatalogIndex index, std::optional<CatalogIndex> vouched) {
+void NodeOutbox::catalog_applied(CatalogIndex index, std::optional<CatalogIndex> reported) {
   Frame& frame = frame_for(Kind::kCatalogApplied, 0, {});
   frame.frame.mutable_catalog_applied()->set_index(index.value);
-  if (vouched) frame.frame.mutable_catalog_applied()->set_vouched_index(vouched->value);
+  if (reported) frame.frame.mutable_catalog_applied()->set_reported_index(reported->value);
 }
 
 void NodeOutbox::flush(NodeChannel& channel, const CatalogState& catalog) {

@@ -38,8 +38,8 @@ class NodeOutbox {
   void catalog_request(v1::CatalogRequest request);
   void relay(v1::Relay message);
   void catalog_follow(const CatalogPosition& after);
-  /// See v1::CatalogApplied for `vouched`.
-  void catalog_applied(CatalogIndex index, std::optional<CatalogIndex> vouched = std::nullopt);
+  /// See v1::CatalogApplied for `reported`.
+  void catalog_applied(CatalogIndex index, std::optional<CatalogIndex> reported = std::nullopt);
 
   bool empty() const { return frames_.empty(); }
   /// Ends the delays that are over, and returns true if there are frames to flush. Call again by

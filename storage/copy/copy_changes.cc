@@ -146,8 +146,8 @@ void CopyChanges::install(std::shared_ptr<StagedShard> staged, ShardCopy copy, D
   enqueue([this, shard = std::move(staged), copy] { start_install(shard, copy); }, std::move(done));
 }
 
-void CopyChanges::hold(bool holds) {
-  held_ = holds;
+void CopyChanges::set_paused(bool paused) {
+  paused_ = paused;
   start_next();
 }
 
@@ -159,7 +159,7 @@ void CopyChanges::enqueue(std::function<void()> start, Done done) {
 }
 
 void CopyChanges::start_next() {
-  if (running_ || held_ || changes_.empty()) return;
+  if (running_ || paused_ || changes_.empty()) return;
   running_ = true;
   std::exchange(changes_.front().start, nullptr)();
 }

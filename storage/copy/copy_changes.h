@@ -33,9 +33,9 @@ class CopyChanges {
   void prepare_import(ShardId shard, std::uint64_t version, Done done);
   /// Replaces a tombstone with the staged shard, whose queues move into the store.
   void install(std::shared_ptr<StagedShard> staged, ShardCopy copy, Done done);
-  /// Postpones further changes while `holds` is true, so that a backup's WAL matches its files.
+  /// Postpones further changes while `paused` is true, so that a backup's WAL matches its files.
   /// A running change has already posted its write, which therefore precedes the backup's jobs.
-  void hold(bool holds);
+  void set_paused(bool paused);
 
  private:
   struct Change {
@@ -58,7 +58,7 @@ class CopyChanges {
   std::deque<Change> changes_;
   std::set<ShardId> unstaged_;  // the shards that are known to have no staged files
   bool running_ = false;        // the first change has started
-  bool held_ = false;
+  bool paused_ = false;
 };
 
 }  // namespace segue::storage

@@ -318,8 +318,8 @@ void FileDiskDataCenter::checkpoint(ShardId shard, LogIndex applied, std::string
       report(Status(Code::kNotFound, "the shard was dropped"));
     });
   }
-  if (checkpoints_held_) {
-    held_checkpoints_.emplace_back(shard, std::move(call));
+  if (defers_checkpoints_) {
+    deferred_checkpoints_.emplace_back(shard, std::move(call));
     return;
   }
   const auto running = checkpoints_.find(shard);
@@ -431,11 +431,11 @@ Status FileDiskDataCenter::begin_backup(BackupOptions options) {
 }
 
 void FileDiskDataCenter::hold_for_backup(bool holds) {
-  checkpoints_held_ = holds;
+  defers_checkpoints_ = holds;
   wal_->hold(holds);
-  copies_.changes().hold(holds);
+  copies_.changes().set_paused(holds);
   if (holds) return;
-  for (auto& [shard, call] : std::exchange(held_checkpoints_, {})) {
+  for (auto& [shard, call] : std::exchange(deferred_checkpoints_, {})) {
     checkpoint(shard, call.applied, std::move(call.state), std::move(call.done));
   }
 }

@@ -166,8 +166,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   // its queued checkpoint() calls.
   std::map<ShardId, std::vector<CheckpointCall>> checkpoints_;
   // Set while checkpoints are postponed, because a backup needs the files to stay unchanged.
-  bool checkpoints_held_ = false;
-  std::vector<std::pair<ShardId, CheckpointCall>> held_checkpoints_;
+  bool defers_checkpoints_ = false;
+  std::vector<std::pair<ShardId, CheckpointCall>> deferred_checkpoints_;
   std::unique_ptr<OnlineBackup> backup_;
   bool preparing_wal_files_ = false;
   bool refreshing_free_bytes_ = false;

@@ -190,7 +190,7 @@ Status QueueSalvage::keep_remainder(const SalvagedSegment& source, Sequence firs
 Status QueueSalvage::truncate_to_wal(Segments& segments) {
   if (in_log_ == nullptr || in_log_->enqueued.empty()) return {};
   const Sequence lowest{in_log_->enqueued.front().first};
-  std::vector<SegmentMessageState> held;
+  std::vector<SegmentMessageState> stored;
   for (const SalvagedSegment& segment : segments) {
     std::vector<bool> intact(segment.entries.size(), true);
     if (segment.metadata.last >= lowest) {
@@ -198,15 +198,15 @@ Status QueueSalvage::truncate_to_wal(Segments& segments) {
       intact = std::move(found);
     }
     for (std::size_t i = 0; i < segment.entries.size(); ++i) {
-      held.push_back({segment.sequence(i), intact[i], segment.entries[i].valid(),
-                      i == 0 || !segment.metadata.sealed});
+      stored.push_back({segment.sequence(i), intact[i], segment.entries[i].valid(),
+                        i == 0 || !segment.metadata.sealed});
     }
   }
-  const TruncationPoint cut = choose_truncation_point(held, *in_log_);
+  const TruncationPoint cut = choose_truncation_point(stored, *in_log_);
   found_.loss.messages += cut.lost;
   found_.loss.redelivered += cut.redelivered;
-  if (cut.kept == held.size()) return {};
-  const Sequence from = held[cut.kept].sequence;
+  if (cut.kept == stored.size()) return {};
+  const Sequence from = stored[cut.kept].sequence;
   std::size_t first = 0;
   for (std::size_t left = cut.kept; left >= segments[first].entries.size(); ++first) {
     left -= segments[first].entries.size();

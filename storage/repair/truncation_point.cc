@@ -36,10 +36,10 @@ class CountBelow {
 
 }  // namespace
 
-TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& held,
+TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& stored,
                                         const LogContent::Queue& in_log) {
   const RangeSet logged = unsettled(in_log);
-  if (in_log.enqueued.empty() || held.empty()) return {held.size(), 0, 0};
+  if (in_log.enqueued.empty() || stored.empty()) return {stored.size(), 0, 0};
   const auto is_unlogged = [&](const SegmentMessageState& message) {
     return message.intact && message.valid && !in_log.enqueued.contains(message.sequence.value) &&
            !in_log.settled.contains(message.sequence.value);
@@ -50,13 +50,13 @@ TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& 
   // Count the harm done by cutting off the messages after a candidate truncation point.
   std::uint64_t unlogged_after = 0;     // messages that would be lost, since the WAL has no copy
   std::uint64_t redelivered_after = 0;  // settled messages that WAL replay would redeliver
-  for (const SegmentMessageState& message : held) {
+  for (const SegmentMessageState& message : stored) {
     unlogged_after += is_unlogged(message);
     redelivered_after += would_redeliver(message);
   }
   CountBelow logged_below(logged);
   std::uint64_t both = 0;  // messages before the truncation point that the WAL also has
-  TruncationPoint best{held.size(), ~std::uint64_t{0}, 0};
+  TruncationPoint best{stored.size(), ~std::uint64_t{0}, 0};
   const auto consider = [&](std::size_t kept, std::uint64_t from) {
     const std::uint64_t lost = logged_below(from) - both + unlogged_after;
     if (std::pair(lost, redelivered_after) < std::pair(best.lost, best.redelivered)) {
@@ -64,15 +64,15 @@ TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& 
     }
   };
   const std::uint64_t lowest = in_log.enqueued.front().first;
-  for (std::size_t i = 0; i < held.size(); ++i) {
-    const SegmentMessageState& message = held[i];
+  for (std::size_t i = 0; i < stored.size(); ++i) {
+    const SegmentMessageState& message = stored[i];
     if (message.can_truncate && message.sequence.value >= lowest)
       consider(i, message.sequence.value);
     both += message.intact && logged.contains(message.sequence.value);
     unlogged_after -= is_unlogged(message);
     redelivered_after -= would_redeliver(message);
   }
-  consider(held.size(), held.back().sequence.value + 1);
+  consider(stored.size(), stored.back().sequence.value + 1);
   return best;
 }
 

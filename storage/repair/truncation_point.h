@@ -27,13 +27,13 @@ struct TruncationPoint {
 };
 
 /// Chooses where to truncate a queue's segments so that the fewest messages are lost. Ties go to
-/// the fewest redeliveries, and then to the earliest position. `held` must list every message in
+/// the fewest redeliveries, and then to the earliest position. `stored` must list every message in
 /// the segments, sorted by sequence.
 ///
 /// WAL replay restores only messages after the end of the segments. Truncating too late therefore
 /// loses messages that only the WAL has. Truncating too early loses messages that only the segments
 /// have.
-TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& held,
+TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& stored,
                                         const LogContent::Queue& in_log);
 
 }  // namespace segue::storage

@@ -412,7 +412,7 @@ void SegmentStore::drop_queue(QueueId id) {
 }
 
 void SegmentStore::remove_directory(const std::shared_ptr<QueueFiles>& files) {
-  // Each direct deletion needs a sync, so more than this would hold up spills and checkpoints.
+  // Each direct deletion needs a sync, so more than this would delay spills and checkpoints.
   constexpr std::size_t kMaxDirectRemovals = 64;
   const bool many = ++pending_removals_ > kMaxDirectRemovals;
   executor_.post({[this, files, many] {

@@ -74,13 +74,13 @@ class BareSession : private SessionEvents {
   }
 
   /// Serializes `frame` with the session's epoch and the next sequence number.
-  std::string stamped(v1::RouterFrame frame) {
+  std::string numbered(v1::RouterFrame frame) {
     frame.mutable_link()->set_epoch(kEpoch);
     frame.mutable_link()->set_sequence(++sequence_);
     return frame.SerializeAsString();
   }
   void receive(v1::RouterFrame frame, const std::string& bodies) {
-    receive_raw(stamped(std::move(frame)), bodies);
+    receive_raw(numbered(std::move(frame)), bodies);
   }
   void receive_raw(std::string header, const std::string& bodies) {
     WireMessage message;
@@ -116,7 +116,7 @@ class BareSession : private SessionEvents {
 TEST_F(HostileRouter, SurvivesTruncationOfEveryFrame) {
   for (const auto& [frame, bodies] : frames()) {
     BareSession intact;
-    const std::string bytes = intact.stamped(frame);
+    const std::string bytes = intact.numbered(frame);
     for (std::size_t length = 0; length <= bytes.size(); ++length) {
       BareSession session;
       session.receive_raw(bytes.substr(0, length), bodies);
@@ -133,7 +133,7 @@ TEST_F(HostileRouter, SurvivesTruncationOfEveryFrame) {
 TEST_F(HostileRouter, SurvivesEveryBitFlipInEveryFrame) {
   for (const auto& [frame, bodies] : frames()) {
     BareSession intact;
-    const std::string bytes = intact.stamped(frame);
+    const std::string bytes = intact.numbered(frame);
     for (std::size_t bit = 0; bit < bytes.size() * 8; ++bit) {
       std::string broken = bytes;
       broken[bit / 8] = static_cast<char>(broken[bit / 8] ^ (1 << (bit % 8)));
@@ -154,7 +154,7 @@ TEST_F(HostileRouter, SurvivesRandomlyMutatedFrames) {
   for (int i = 0; i < 3'000; ++i) {
     const auto& [frame, bodies] = all[random() % all.size()];
     BareSession session;
-    std::string bytes = session.stamped(frame);
+    std::string bytes = session.numbered(frame);
     for (unsigned changes = random() % 6 + 1; changes > 0; --changes) {
       const std::size_t at = random() % bytes.size();
       switch (random() % 3) {

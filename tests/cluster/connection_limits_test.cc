@@ -62,7 +62,7 @@ TEST_F(ConnectionLimits, SessionEndsWithItsConnection) {
   ASSERT_TRUE(attacker.greet("known"));
   v1::ClientFrame frame;
   *frame.mutable_request() = declare;
-  ASSERT_TRUE(attacker.send_message({owner.stamped(frame).SerializeAsString()}));
+  ASSERT_TRUE(attacker.send_message({owner.numbered(frame).SerializeAsString()}));
   EXPECT_EQ(attacker.next_close(), static_cast<std::uint32_t>(Code::kStaleEpoch));
 }
 

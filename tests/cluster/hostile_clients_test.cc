@@ -84,7 +84,7 @@ TEST_F(HostileClients, NonZeroMqBytesAreIgnored) {
 TEST_F(HostileClients, TruncatedMessagesAreHarmless) {
   ZmtpClient probe(router());
   const std::string complete =
-      ZmtpClient::frame(probe.stamped(heartbeat()).SerializeAsString(), true) +
+      ZmtpClient::frame(probe.numbered(heartbeat()).SerializeAsString(), true) +
       ZmtpClient::frame(std::string(300, 'b'), false);
   for (std::size_t size = 0; size < complete.size(); size += size < 40 ? 1 : 29) {
     ZmtpClient client(router());
@@ -117,7 +117,7 @@ TEST_F(HostileClients, VersionMismatchReportsTheSupportedVersion) {
 
 TEST_F(HostileClients, BrokenFramesEndTheSessionWithFrameError) {
   ZmtpClient encoder(router());
-  const std::string good = encoder.stamped(heartbeat()).SerializeAsString();
+  const std::string good = encoder.numbered(heartbeat()).SerializeAsString();
   expect_close({"\xff\xff\xff\xff"}, Code::kFrameError, "no protobuf");
   expect_close({good, "bodies"}, Code::kFrameError, "bodies after a heartbeat");
   expect_close({good, "", "third"}, Code::kFrameError, "a third frame");
@@ -143,7 +143,7 @@ TEST_F(HostileClients, UnknownFrameTypeEndsTheSessionButUnknownFieldDoesNot) {
   // Append protobuf field 200, as a newer client might.
   const std::string unknown_field("\xc2\x0c\x03new", 6);
   ASSERT_TRUE(
-      client.send_message({client.stamped(heartbeat()).SerializeAsString() + unknown_field}));
+      client.send_message({client.numbered(heartbeat()).SerializeAsString() + unknown_field}));
   v1::Request request;
   request.mutable_cluster_status();
   ASSERT_TRUE(client.request(1, request));
@@ -152,7 +152,7 @@ TEST_F(HostileClients, UnknownFrameTypeEndsTheSessionButUnknownFieldDoesNot) {
   ASSERT_TRUE(client.request(2, {}));
   EXPECT_EQ(client.next().reply().error().code(), number(Code::kNotImplemented));
   // The router cannot safely skip a frame of unknown type, so it closes the session.
-  ASSERT_TRUE(client.send_message({client.stamped({}).SerializeAsString() + unknown_field}));
+  ASSERT_TRUE(client.send_message({client.numbered({}).SerializeAsString() + unknown_field}));
   expect_close(client, Code::kFrameError, "an unknown kind");
 }
 
@@ -160,7 +160,7 @@ TEST_F(HostileClients, LostAndRepeatedFramesEndTheSession) {
   for (const std::uint64_t sequence : {1ull, 3ull, ~0ull, 0ull}) {
     ZmtpClient client(router());
     ASSERT_TRUE(client.open());
-    v1::ClientFrame frame = client.stamped(heartbeat());
+    v1::ClientFrame frame = client.numbered(heartbeat());
     frame.mutable_link()->set_sequence(sequence);
     ASSERT_TRUE(client.send_message({frame.SerializeAsString()}));
     expect_close(client, Code::kStaleEpoch, "sequence " + std::to_string(sequence));
@@ -170,7 +170,7 @@ TEST_F(HostileClients, LostAndRepeatedFramesEndTheSession) {
 TEST_F(HostileClients, OversizedFramesAreRejectedAndHugeOnesAreNotBuffered) {
   expect_close({std::string(kMaxFrame + 1, 'h')}, Code::kFrameError, "header of 1 MiB + 1");
   ZmtpClient encoder(router());
-  const std::string good = encoder.stamped(heartbeat()).SerializeAsString();
+  const std::string good = encoder.numbered(heartbeat()).SerializeAsString();
   expect_close({good, std::string(kMaxFrame + 1, 'b')}, Code::kFrameError, "bodies of 1 MiB + 1");
   const ProcessUsage before = ProcessUsage::of(cluster_.process("r1").pid());
   for (const std::uint64_t size : {std::uint64_t{1} << 32, std::uint64_t{1} << 40,
@@ -238,7 +238,7 @@ TEST_F(HostileClients, SurvivesEveryTruncationAndBitFlipOfAPublish) {
   const auto attack = [&](const std::function<void(std::string&)>& change) {
     ZmtpClient client(router());
     ASSERT_TRUE(client.open(100));
-    std::string bytes = client.stamped(frame).SerializeAsString();
+    std::string bytes = client.numbered(frame).SerializeAsString();
     change(bytes);
     ASSERT_TRUE(client.send_message({bytes, "four"}));
     // Whether or not the session survived, the router must respond.
@@ -251,7 +251,7 @@ TEST_F(HostileClients, SurvivesEveryTruncationAndBitFlipOfAPublish) {
   ZmtpClient probe(router());
   ASSERT_TRUE(probe.greet());
   ASSERT_TRUE(probe.send_hello());
-  const std::size_t size = probe.stamped(frame).SerializeAsString().size();
+  const std::size_t size = probe.numbered(frame).SerializeAsString().size();
   for (std::size_t cut = 0; cut < size; ++cut) {
     attack([&](std::string& bytes) { bytes.resize(cut); });
   }

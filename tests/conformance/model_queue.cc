@@ -170,15 +170,16 @@ ModelMessage ModelQueue::arrived(ObservedMessage seen) const {
 
 // A message is a duplicate if the queue recently saw its x-deduplication-id (semantics rule 7).
 bool ModelQueue::remembers(const Table& headers) const {
-  const auto stamp = headers.find("x-deduplication-id");
-  return stamp != headers.end() &&
-         std::find(window.begin(), window.end(), *stamp->second.as<std::string>()) != window.end();
+  const auto dedupe_id = headers.find("x-deduplication-id");
+  return dedupe_id != headers.end() &&
+         std::find(window.begin(), window.end(), *dedupe_id->second.as<std::string>()) !=
+             window.end();
 }
 
 void ModelQueue::remember(const Table& headers) {
-  const auto stamp = headers.find("x-deduplication-id");
-  if (stamp == headers.end() || !number("x-deduplication-window")) return;
-  window.push_back(*stamp->second.as<std::string>());
+  const auto dedupe_id = headers.find("x-deduplication-id");
+  if (dedupe_id == headers.end() || !number("x-deduplication-window")) return;
+  window.push_back(*dedupe_id->second.as<std::string>());
   trim_window();
 }
 

@@ -109,16 +109,16 @@ class ZmtpClient {
   // ---- Segue's frames
 
   /// Returns `frame` with this link's epoch and next sequence number.
-  v1::ClientFrame stamped(v1::ClientFrame frame) {
+  v1::ClientFrame numbered(v1::ClientFrame frame) {
     frame.mutable_link()->set_epoch(epoch_);
     frame.mutable_link()->set_sequence(++sequence_);
     return frame;
   }
   bool send(const v1::ClientFrame& frame) {
-    return send_message({stamped(frame).SerializeAsString()});
+    return send_message({numbered(frame).SerializeAsString()});
   }
   bool send(const v1::ClientFrame& frame, const std::string& bodies) {
-    return send_message({stamped(frame).SerializeAsString(), bodies});
+    return send_message({numbered(frame).SerializeAsString(), bodies});
   }
   bool send_hello(std::uint32_t heartbeat_ms = 0) {
     v1::ClientFrame frame;

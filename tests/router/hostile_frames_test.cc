@@ -102,7 +102,7 @@ class HostileFramesTest : public RouterFixture {
     confirm("n1", sent[0].publish.batch_id());
     EXPECT_EQ(text_of(honest.next_confirm().confirmed()), "1");
   }
-  static std::string stamped(v1::ClientFrame frame) {
+  static std::string numbered(v1::ClientFrame frame) {
     frame.mutable_link()->set_epoch(77);
     frame.mutable_link()->set_sequence(2);
     return frame.SerializeAsString();
@@ -111,7 +111,7 @@ class HostileFramesTest : public RouterFixture {
 
 TEST_F(HostileFramesTest, SurvivesEveryFrameCutAtEveryByte) {
   for (const auto& [frame, bodies] : frames()) {
-    const std::string intact = stamped(frame);
+    const std::string intact = numbered(frame);
     for (std::size_t size = 0; size < intact.size(); ++size) attack(intact.substr(0, size), bodies);
     for (std::size_t size = 0; size < bodies.size(); ++size) attack(intact, bodies.substr(0, size));
     attack(intact, bodies + "more");
@@ -121,7 +121,7 @@ TEST_F(HostileFramesTest, SurvivesEveryFrameCutAtEveryByte) {
 
 TEST_F(HostileFramesTest, SurvivesEveryByteOfEveryFrameChanged) {
   for (const auto& [frame, bodies] : frames()) {
-    const std::string intact = stamped(frame);
+    const std::string intact = numbered(frame);
     for (std::size_t at = 0; at < intact.size(); ++at) {
       for (const int change : {0x01, 0x02, 0x08, 0x40, 0x80, 0xff}) {
         std::string changed = intact;
@@ -136,7 +136,7 @@ TEST_F(HostileFramesTest, SurvivesEveryByteOfEveryFrameChanged) {
 TEST_F(HostileFramesTest, SurvivesFramesWithoutASession) {
   for (const auto& [frame, bodies] : frames()) {
     TestClient unauthenticated(*router, clients, "unauthenticated");
-    unauthenticated.send_raw(stamped(frame), bodies);
+    unauthenticated.send_raw(numbered(frame), bodies);
     WireMessage malformed;
     malformed.peer = "unauthenticated";
     malformed.malformed = true;
@@ -157,25 +157,25 @@ TEST_F(HostileFramesTest, SurvivesNumbersAtTheirLimits) {
       settled.mutable_tags()->set_first(a);
       settled.mutable_tags()->set_last(b);
       settled.set_outcome(v1::OUTCOME_REQUEUE);
-      attack(stamped(frame), "");
+      attack(numbered(frame), "");
       frame.mutable_settle()->set_consumer(0);
-      attack(stamped(frame), "");
+      attack(numbered(frame), "");
       std::string bodies;
       frame = TestClient::publish_frame(a, {{"", "a"}, {"", "c"}}, bodies);
       frame.mutable_publish()->set_settled_below(b);
-      attack(stamped(frame), bodies);
+      attack(numbered(frame), bodies);
       frame = TestClient::publish_frame(1, {{"", "a"}}, bodies);
       frame.mutable_publish()->mutable_batch()->set_sizes(0, static_cast<std::uint32_t>(a));
       frame.mutable_publish()->mutable_batch()->add_sizes(static_cast<std::uint32_t>(b));
-      attack(stamped(frame), bodies);
+      attack(numbered(frame), bodies);
       frame.Clear();
       frame.mutable_received()->set_consumer(a);
       frame.mutable_received()->set_tag(b);
-      attack(stamped(frame), "");
+      attack(numbered(frame), "");
       frame.Clear();
       frame.mutable_request()->set_request_id(a);
       frame.mutable_request()->mutable_list_bindings()->set_after_number(b);
-      attack(stamped(frame), "");
+      attack(numbered(frame), "");
     }
   }
   expect_alive();

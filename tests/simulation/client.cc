@@ -29,7 +29,7 @@ void Client::connect() {
 
 void Client::send(v1::ClientFrame frame, std::string bodies) {
   frame.mutable_link()->set_epoch(link_->epoch());
-  frame.mutable_link()->set_sequence(link_->stamp(now()));
+  frame.mutable_link()->set_sequence(link_->next_sequence(now()));
   transport_->send(frame.SerializeAsString(), {SharedBytes::from(std::move(bodies))});
 }
 

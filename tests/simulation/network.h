@@ -30,7 +30,7 @@ class Network {
   /// Stops listening and ends the host's connections. With `silently`, its peers are not notified.
   void detach(const Host& host, bool silently);
 
-  /// Holds back all frames from one host to another for `duration`.
+  /// Delays all frames from one host to another for `duration`.
   void partition(const Host& from, const Host& to, Duration duration);
   /// Adds `delay` to the frames in both directions between two hosts, for `duration`.
   void slow_down(const Host& one, const Host& other, Duration delay, Duration duration);

@@ -76,7 +76,7 @@ TEST(Survivor, ContinuesWithAReplicaThatBlocksPublishers) {
     s.run_for(4s);
     ASSERT_TRUE(s.confirms_within(1s));
     s.stop(member);
-    // The leader holds its entries back until etcd lets the replica join.
+    // The leader defers its entries until etcd lets the replica join.
     s.etcd().stop(5s);
     s.cut_off_from_nodes(blocked, 0s);
     s.run_for(5s);

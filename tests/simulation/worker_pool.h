@@ -52,7 +52,7 @@ class WorkerPool {
 
   void check_group(const Worker& worker, Ledger::MessageId id);
   void check_older_partitions(Ledger::MessageId id);
-  /// Checks that the prompt worker receives every message that no other worker holds back.
+  /// Checks that the prompt worker receives every message that no other worker blocks.
   void check_other_keys_flow();
   /// Checks that all partitions get turns at one worker's small prefetch limit.
   void check_partitions_take_turns();

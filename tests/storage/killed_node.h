@@ -29,7 +29,7 @@ struct KilledNode {
         workload.run(node, 10);
         if (i <= age) older = contents(files);
       }
-      held = *node.held();
+      stored = *node.stored();
     }
     files.kill_process();
   }
@@ -110,11 +110,11 @@ struct KilledNode {
       const std::string directory = path.substr(0, slash);
       const auto id = queue_of_directory_name(directory.substr(directory.rfind('/') + 1));
       const auto name = segment_of_file_name(path.substr(slash + 1), ".data");
-      if (!id || !name || !held.contains(id->value)) continue;
+      if (!id || !name || !stored.contains(id->value)) continue;
       const auto segment = salvage_segment(files, *id, directory, *name, name->generation > 0);
       if (!segment.is_ok() || !segment->has_value()) continue;
       const auto intact = find_intact(files, *id, directory, **segment);
-      const ModelQueue& queue = held.at(id->value);
+      const ModelQueue& queue = stored.at(id->value);
       for (std::size_t i = 0; i < (*segment)->entries.size(); ++i) {
         const auto message = queue.find((*segment)->sequence(i).value);
         if (message != queue.end() && (*intact)[i]) found[id->value].insert(*message);
@@ -127,16 +127,16 @@ struct KilledNode {
   FaultyFileSystem files;
   // An earlier snapshot of each file's contents, by path. Used to simulate stale checkpoints.
   std::map<std::string, std::string> older;
-  Model held;
+  Model stored;
 };
 
-/// Lists the messages of `wanted` that are missing from `held` or have a different body.
-inline std::string lacks(const Model& held, const Model& wanted) {
+/// Lists the messages of `wanted` that are missing from `stored` or have a different body.
+inline std::string lacks(const Model& stored, const Model& wanted) {
   std::ostringstream text;
   for (const auto& [queue, messages] : wanted) {
-    const auto found = held.find(queue);
+    const auto found = stored.find(queue);
     for (const auto& [sequence, body] : messages) {
-      if (found == held.end() || !found->second.contains(sequence)) {
+      if (found == stored.end() || !found->second.contains(sequence)) {
         text << " " << queue << "/" << sequence;
       } else if (found->second.at(sequence) != body) {
         text << " " << queue << "/" << sequence << " (different body)";

@@ -29,7 +29,7 @@ using Model = std::map<std::uint64_t, ModelQueue>;
 
 inline std::uint64_t count(const Model& model) {
   std::uint64_t messages = 0;
-  for (const auto& [queue, held] : model) messages += held.size();
+  for (const auto& [queue, stored] : model) messages += stored.size();
   return messages;
 }
 
@@ -200,7 +200,7 @@ class ModelNode {
   }
 
   /// Returns all messages in memory and on disk, or nullopt if the disk cannot be read.
-  std::optional<Model> held() {
+  std::optional<Model> stored() {
     Model all;
     std::set<std::uint64_t> queues;
     for (const auto& [queue, messages] : memory_) queues.insert(queue);

@@ -35,8 +35,8 @@ class Workload {
   }
   /// Settles every message whose sequence is not a multiple of `nth`.
   void settle_except(ModelNode& node, std::uint64_t nth) {
-    const Model held = model_;
-    for (const auto& [queue, messages] : held) {
+    const Model stored = model_;
+    for (const auto& [queue, messages] : stored) {
       for (const auto& [sequence, body] : messages) {
         if (sequence % nth != 0) run_command(node, queue, "S", sequence, sequence);
       }
@@ -57,23 +57,23 @@ class Workload {
   /// Describes how the node differs from the model, or returns an empty string. A command that was
   /// in flight during a crash may or may not have taken effect.
   std::string difference(ModelNode& node) {
-    const auto held = node.held();
+    const auto stored = node.stored();
     if (!node.losses().empty()) return "recovery reported a lost file: " + node.losses()[0].path;
-    if (!held) return "the disk could not be read: " + node.opened().to_string();
-    if (*held == model_) {
+    if (!stored) return "the disk could not be read: " + node.opened().to_string();
+    if (*stored == model_) {
       pending_.clear();
       return {};
     }
     if (!pending_.empty()) {
       Model with_pending = model_;
       apply(with_pending, pending_);
-      if (*held == with_pending) {
+      if (*stored == with_pending) {
         model_ = std::move(with_pending);
         pending_.clear();
         return {};
       }
     }
-    return describe(*held);
+    return describe(*stored);
   }
 
  private:
@@ -156,15 +156,16 @@ class Workload {
 
   void command(ModelNode& node, std::uint64_t queue, const char* kind, std::uint64_t first,
                std::uint64_t last) {
-    if (kind_ == Kind::kRealistic && *kind == 'S') return settle_held(node, queue, first, last);
+    if (kind_ == Kind::kRealistic && *kind == 'S') return settle_stored(node, queue, first, last);
     run_command(node, queue, kind, first, last);
   }
 
   /// Settles the existing messages in [first, last], with one command per contiguous range.
-  void settle_held(ModelNode& node, std::uint64_t queue, std::uint64_t first, std::uint64_t last) {
+  void settle_stored(ModelNode& node, std::uint64_t queue, std::uint64_t first,
+                     std::uint64_t last) {
     std::vector<std::pair<std::uint64_t, std::uint64_t>> ranges;
-    if (const auto held = model_.find(queue); held != model_.end()) {
-      const ModelQueue& messages = held->second;
+    if (const auto stored = model_.find(queue); stored != model_.end()) {
+      const ModelQueue& messages = stored->second;
       for (auto at = messages.lower_bound(first); at != messages.end() && at->first <= last; ++at) {
         if (ranges.empty() || ranges.back().second + 1 != at->first) {
           ranges.emplace_back(at->first, at->first);
@@ -206,7 +207,7 @@ class Workload {
     if (messages.empty()) model.erase(queue);
   }
 
-  std::string describe(const Model& held) const {
+  std::string describe(const Model& stored) const {
     std::ostringstream text;
     const auto list = [&](const char* label, const Model& model) {
       for (const auto& [queue, messages] : model) {
@@ -216,7 +217,7 @@ class Workload {
       }
     };
     list("expected", model_);
-    list("actual", held);
+    list("actual", stored);
     text << "pending: " << pending_ << "\n";
     return text.str();
   }

@@ -32,7 +32,7 @@ struct WorkedDisk {
       }
       for (int i = 0; i < 5; ++i) node.poll();
     }
-    whole = *node.held();
+    whole = *node.stored();
     if (end == End::kStopped) {
       node.stop();
     } else {
@@ -55,9 +55,9 @@ struct WorkedDisk {
   }
   Status start() { return ModelNode(files).opened(); }
   /// Starts a node and returns its messages, or nullopt if startup is refused.
-  std::optional<Model> held() {
+  std::optional<Model> stored() {
     ModelNode node(files);
-    return node.opened().is_ok() ? node.held() : std::nullopt;
+    return node.opened().is_ok() ? node.stored() : std::nullopt;
   }
 
   FaultyFileSystem files;

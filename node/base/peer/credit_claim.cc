@@ -29,8 +29,9 @@ CreditClaim::~CreditClaim() {
 // ---- deciding
 
 bool CreditClaim::has_turn() const {
-  if (state_ != State::kIdle) return state_ != State::kInSessionLine;
-  return session_ == nullptr || (session_->lines[size_class_].empty() && session_->woken.empty());
+  if (state_ != State::kIdle) return state_ != State::kInSessionQueue;
+  return session_ == nullptr ||
+         (session_->wait_queues[size_class_].empty() && session_->woken.empty());
 }
 
 std::uint64_t CreditClaim::standing_room() const {
@@ -76,14 +77,14 @@ void CreditClaim::wait(std::uint64_t wanted_bytes) {
   if (ticket_ == 0) ticket_ = ++link_->last_ticket_;
   wanted_bytes_ = wanted_bytes;
   if (!had_turn || !may_demand()) {
-    state_ = State::kInSessionLine;
-    session_->lines[size_class_].emplace(ticket_, this);
+    state_ = State::kInSessionQueue;
+    session_->wait_queues[size_class_].emplace(ticket_, this);
     if (!had_turn) link_->note_change(*session_);
     return;
   }
-  state_ = State::kInHostLine;
-  host_line().claims.emplace(ticket_, this);
-  host_line().bytes += wanted_bytes_;
+  state_ = State::kInHostQueue;
+  host_queue().claims.emplace(ticket_, this);
+  host_queue().bytes += wanted_bytes_;
   if (session_ != nullptr) session_->claimed_bytes[size_class_] += wanted_bytes_;
   if (owner_.head_version) head_version_ = owner_.head_version();
   link_->note_change(host_);
@@ -91,12 +92,12 @@ void CreditClaim::wait(std::uint64_t wanted_bytes) {
 
 void CreditClaim::give_turn() {
   state_ = State::kWoken;
-  session_->woken.insert(session_->lines[size_class_].extract(ticket_));
+  session_->woken.insert(session_->wait_queues[size_class_].extract(ticket_));
 }
 
 void CreditClaim::allow(std::uint64_t grant) {
-  host_line().claims.erase(ticket_);
-  host_line().bytes -= wanted_bytes_;
+  host_queue().claims.erase(ticket_);
+  host_queue().bytes -= wanted_bytes_;
   link_->note_change(host_);
   state_ = State::kAllowed;
   allowance_ = {grant, wanted_bytes_};
@@ -107,19 +108,19 @@ void CreditClaim::allow(std::uint64_t grant) {
 void CreditClaim::cancel() {
   const State state = std::exchange(state_, State::kIdle);
   if (state == State::kIdle) return;
-  if (state == State::kInHostLine) {
-    host_line().claims.erase(ticket_);
-    host_line().bytes -= wanted_bytes_;
+  if (state == State::kInHostQueue) {
+    host_queue().claims.erase(ticket_);
+    host_queue().bytes -= wanted_bytes_;
     link_->note_change(host_);
   } else if (state == State::kAllowed) {
     link_->allowed_.erase(ticket_);
     link_->give_back(allowance_);
   }
   if (session_ == nullptr) return;
-  if (state == State::kInHostLine || state == State::kAllowed) {
+  if (state == State::kInHostQueue || state == State::kAllowed) {
     session_->claimed_bytes[size_class_] -= wanted_bytes_;
   } else {
-    (state == State::kWoken ? session_->woken : session_->lines[size_class_]).erase(ticket_);
+    (state == State::kWoken ? session_->woken : session_->wait_queues[size_class_]).erase(ticket_);
   }
   link_->note_change(*session_);
 }

@@ -10,8 +10,8 @@
 
 namespace segue::node {
 
-/// Spends a router's delivery credit for one consumer, get or page of a browse, and waits in line
-/// if there is none. All sizes include the overhead of the messages. Reactor thread only.
+/// Spends a router's delivery credit for one consumer, get or page of a browse, and waits in a
+/// queue if there is none. All sizes include the overhead of the messages. Reactor thread only.
 ///
 /// To deliver, call room(). If that returns 0, call wait(), and try again after Owner::wake.
 /// Otherwise call spend() for the messages, and pay_for() to record that credit in their delivery.
@@ -46,7 +46,7 @@ class CreditClaim {
   void wait(std::uint64_t wanted_bytes);
   /// Returns true if there is room for one message. Otherwise waits for it.
   bool admits(std::uint64_t bytes);
-  /// Ends the wait, and returns unused credit. A later wait takes the same position in line.
+  /// Ends the wait, and returns unused credit. A later wait takes the same position in the queue.
   void cancel();
 
   /// Spends a part of the last room(). Returns the size class for release().
@@ -62,10 +62,10 @@ class CreditClaim {
   std::uint64_t session_bytes() const { return session_ == nullptr ? 0 : session_->sent_bytes; }
 
   /// Returns true if the claim waits, but probably only for a round trip to the router.
-  bool expects_grant() const { return is_in_host_line() && !host_line().is_slow(); }
+  bool expects_grant() const { return is_in_host_queue() && !host_queue().is_slow(); }
   /// Returns true if the claim waits for longer, so that others should take its messages.
   bool is_blocked() const {
-    return state_ == State::kInSessionLine || (is_in_host_line() && host_line().is_slow());
+    return state_ == State::kInSessionQueue || (is_in_host_queue() && host_queue().is_slow());
   }
 
  private:
@@ -74,14 +74,14 @@ class CreditClaim {
 
   enum class State : std::uint8_t {
     kIdle,
-    kInSessionLine,
-    kWoken,  // has its turn in the session's line
-    kInHostLine,
+    kInSessionQueue,
+    kWoken,  // has its turn in the session's queue
+    kInHostQueue,
     kAllowed,  // has `allowance_`
   };
 
-  bool is_in_host_line() const { return state_ == State::kInHostLine; }
-  LinkCredit::HostLine& host_line() const { return host_.lines[size_class_]; }
+  bool is_in_host_queue() const { return state_ == State::kInHostQueue; }
+  LinkCredit::HostQueue& host_queue() const { return host_.wait_queues[size_class_]; }
   /// Returns the credit that spend() draws on.
   const Credit& source() const { return state_ == State::kAllowed ? allowance_ : host_.standing; }
   /// Returns false if earlier claims of the session wait for their turn.
@@ -92,9 +92,9 @@ class CreditClaim {
   bool may_demand() const;
   bool may_continue() const { return standing_room() > 0 || may_demand(); }
   bool head_has_changed() const;
-  /// Moves the claim from State::kInSessionLine to State::kWoken.
+  /// Moves the claim from State::kInSessionQueue to State::kWoken.
   void give_turn();
-  /// Moves the claim from State::kInHostLine to State::kAllowed, with the bytes that it wants.
+  /// Moves the claim from State::kInHostQueue to State::kAllowed, with the bytes that it wants.
   void allow(std::uint64_t grant);
 
   const std::shared_ptr<LinkCredit> link_;

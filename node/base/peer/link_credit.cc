@@ -29,8 +29,9 @@ void LinkCredit::note_change(Host& host) {
 }
 
 void LinkCredit::note_change(Session& session) {
-  const auto is_empty = [](const Line& line) { return line.empty(); };
-  if (session.is_changed || (session.woken.empty() && std::ranges::all_of(session.lines, is_empty)))
+  const auto is_empty = [](const WaitQueue& queue) { return queue.empty(); };
+  if (session.is_changed ||
+      (session.woken.empty() && std::ranges::all_of(session.wait_queues, is_empty)))
     return;
   session.is_changed = true;
   changed_sessions_.push_back(session.id);
@@ -43,23 +44,23 @@ void LinkCredit::on_grant(const v1::CreditGrant& grant) {
   if (!grant.has_demand()) {
     host.standing = {grant.id(), host.standing.bytes + grant.bytes()};
     host.session_cap = grant.session_bytes();
-    for (HostLine& line : host.lines) distribute(line, host.standing);
+    for (HostQueue& queue : host.wait_queues) distribute(queue, host.standing);
     return;
   }
   Credit credit{grant.id(), grant.bytes()};
-  if (grant.demand().size_class() < host.lines.size()) {
-    HostLine& line = host.lines[grant.demand().size_class()];
+  if (grant.demand().size_class() < host.wait_queues.size()) {
+    HostQueue& queue = host.wait_queues[grant.demand().size_class()];
     // If the grant has crossed a newer demand, the router still has that one.
-    if (line.demand == grant.demand().number()) line.demand = line.demanded_bytes = 0;
-    distribute(line, credit);
+    if (queue.demand == grant.demand().number()) queue.demand = queue.demanded_bytes = 0;
+    distribute(queue, credit);
     note_change(host);
   }
   give_back(credit);
 }
 
-void LinkCredit::distribute(HostLine& line, Credit& credit) {
-  while (!line.claims.empty()) {
-    CreditClaim& claim = *line.claims.begin()->second;
+void LinkCredit::distribute(HostQueue& queue, Credit& credit) {
+  while (!queue.claims.empty()) {
+    CreditClaim& claim = *queue.claims.begin()->second;
     if (claim.wanted_bytes_ > credit.bytes) return;
     credit.bytes -= claim.wanted_bytes_;
     claim.allow(credit.grant);
@@ -81,7 +82,7 @@ void LinkCredit::give_back(const Credit& credit) {
   returned.set_bytes(credit.bytes);
 }
 
-// ---- the lines of the sessions
+// ---- the wait queues of the sessions
 
 void LinkCredit::begin_deliveries() {
   for (const std::uint64_t id : std::exchange(changed_sessions_, {})) {
@@ -91,14 +92,14 @@ void LinkCredit::begin_deliveries() {
 }
 
 void LinkCredit::wake_claims(Session& session) {
-  // A claim that has not used its turn has nothing to send, and must not hold up the others.
+  // A claim that has not used its turn has nothing to send, and must not delay the others.
   while (!session.woken.empty()) session.woken.begin()->second->cancel();
   std::vector<CreditClaim*> woken;
-  for (const Line& line : session.lines) {
-    if (line.empty() || !line.begin()->second->may_continue()) continue;
-    std::uint64_t room = line.begin()->second->standing_room();
+  for (const WaitQueue& queue : session.wait_queues) {
+    if (queue.empty() || !queue.begin()->second->may_continue()) continue;
+    std::uint64_t room = queue.begin()->second->standing_room();
     std::size_t count = 0;
-    for (const auto& [ticket, claim] : line) {
+    for (const auto& [ticket, claim] : queue) {
       woken.push_back(claim);
       room -= std::min(room, claim->wanted_bytes_);
       if (room == 0 || ++count == kMaxWokenClaims) break;
@@ -121,17 +122,18 @@ std::vector<v1::ConsumerEvent> LinkCredit::take_events() {
 }
 
 void LinkCredit::update_demand(Host& host, SizeClass size_class) {
-  HostLine& line = host.lines[size_class];
-  if (line.claims.empty()) line.ticks = 0;
-  const std::uint64_t bytes = line.claims.empty() ? 0 : line.claims.begin()->second->wanted_bytes_;
-  if (std::exchange(line.demanded_bytes, bytes) == bytes) return;
+  HostQueue& queue = host.wait_queues[size_class];
+  if (queue.claims.empty()) queue.ticks = 0;
+  const std::uint64_t bytes =
+      queue.claims.empty() ? 0 : queue.claims.begin()->second->wanted_bytes_;
+  if (std::exchange(queue.demanded_bytes, bytes) == bytes) return;
   v1::CreditDemand& demand = *events_.emplace_back().mutable_demand();
   demand.set_number(++last_demand_);
   demand.set_vhost(host.name);
   demand.set_size_class(size_class);
   demand.set_bytes(bytes);
-  demand.set_total_bytes(line.bytes);
-  line.demand = bytes == 0 ? 0 : last_demand_;
+  demand.set_total_bytes(queue.bytes);
+  queue.demand = bytes == 0 ? 0 : last_demand_;
 }
 
 void LinkCredit::on_tick() {
@@ -147,16 +149,16 @@ void LinkCredit::on_tick() {
     return host.claims == 0 && host.standing.bytes == 0 && !host.is_changed;
   });
   for (auto& [name, host] : hosts_) {
-    for (HostLine& line : host.lines) {
-      if (!line.claims.empty() && !line.is_slow()) ++line.ticks;
-      for (const auto& [ticket, claim] : line.claims) {
+    for (HostQueue& queue : host.wait_queues) {
+      if (!queue.claims.empty() && !queue.is_slow()) ++queue.ticks;
+      for (const auto& [ticket, claim] : queue.claims) {
         if (claim->head_has_changed()) ended.push_back(claim);
       }
     }
   }
   // A claim that still has to wait returns to its position, because it keeps its ticket.
   for (CreditClaim* const claim : ended) {
-    const bool is_waiting = claim->is_in_host_line();
+    const bool is_waiting = claim->is_in_host_queue();
     claim->cancel();
     if (is_waiting) claim->owner_.wake();
   }
@@ -165,9 +167,9 @@ void LinkCredit::on_tick() {
 void LinkCredit::report_waits() {
   v1::ConsumerEvent event;
   for (const auto& [name, host] : hosts_) {
-    for (const HostLine& line : host.lines) {
-      if (!line.is_slow()) continue;
-      for (const auto& [ticket, claim] : line.claims) {
+    for (const HostQueue& queue : host.wait_queues) {
+      if (!queue.is_slow()) continue;
+      for (const auto& [ticket, claim] : queue.claims) {
         if (ticket > last_reported_ticket_) break;
         if (claim->owner_.consumer != 0)
           event.mutable_credit_waits()->add_consumers(claim->owner_.consumer);

@@ -13,13 +13,13 @@ namespace segue::node {
 
 class CreditClaim;
 
-/// The delivery credit that one router has granted to this node, and the lines of the claims that
-/// wait for it. See docs/design/flow-control.md.
+/// The delivery credit that one router has granted to this node, and the claims that wait for it.
+/// See docs/design/flow-control.md.
 ///
 /// Each virtual host has *standing credit*, which its sessions may spend up to a cap. A message
-/// that does not fit waits in one of two lines. If its session holds no message of the same size
-/// class, it waits in the virtual host's line, for which this object sends a demand to the router.
-/// Otherwise it waits in its session's line until the client has read more.
+/// that does not fit waits in one of two wait queues. If its session holds no message of the same
+/// size class, it waits in the virtual host's queue, for which this object sends a demand to the
+/// router. Otherwise it waits in its session's queue until the client has read more.
 ///
 /// Reactor thread only.
 class LinkCredit {
@@ -46,19 +46,19 @@ class LinkCredit {
   friend class CreditClaim;
 
   /// Claims by their tickets, and therefore in the order in which they began to wait.
-  using Line = std::map<std::uint64_t, CreditClaim*>;
+  using WaitQueue = std::map<std::uint64_t, CreditClaim*>;
   struct Credit {
     std::uint64_t grant = 0;  // see v1::CreditGrant.id
     std::uint64_t bytes = 0;
   };
-  struct HostLine {
-    Line claims;
+  struct HostQueue {
+    WaitQueue claims;
     std::uint64_t bytes = 0;           // that all of the claims want
     std::uint64_t demand = 0;          // the number of the unanswered demand, or 0
     std::uint64_t demanded_bytes = 0;  // see v1::CreditDemand.bytes
-    int ticks = 0;                     // since the line was last empty
+    int ticks = 0;                     // since the queue was last empty
 
-    /// Returns true if the router needs more than a round trip to serve the line.
+    /// Returns true if the router needs more than a round trip to serve the queue.
     bool is_slow() const { return ticks >= 2; }
   };
   /// A virtual host.
@@ -66,7 +66,7 @@ class LinkCredit {
     std::string name;
     Credit standing;
     std::uint64_t session_cap = 0;  // see v1::CreditGrant.session_bytes
-    BySizeClass<HostLine> lines;
+    BySizeClass<HostQueue> wait_queues;
     std::size_t claims = 0;
     bool is_changed = false;  // listed in `changed_hosts_`
   };
@@ -76,15 +76,15 @@ class LinkCredit {
     std::uint64_t sent_bytes = 0;  // that have not left the router yet
     /// The same by size class, plus the bytes that claims await from the router or have been given.
     BySizeClass<std::uint64_t> claimed_bytes{};
-    BySizeClass<Line> lines;
-    Line woken;  // the claims from `lines` that may try again in this loop iteration
+    BySizeClass<WaitQueue> wait_queues;
+    WaitQueue woken;  // the claims from `wait_queues` that may try again in this loop iteration
     std::size_t claims = 0;
     bool is_changed = false;  // listed in `changed_sessions_`
   };
 
   Host& host_of(std::string_view name);
-  /// Gives `credit` to the first claims of `line`, as far as it reaches, and wakes them.
-  static void distribute(HostLine& line, Credit& credit);
+  /// Gives `credit` to the first claims of `queue`, as far as it reaches, and wakes them.
+  static void distribute(HostQueue& queue, Credit& credit);
   void wake_claims(Session& session);
   void update_demand(Host& host, SizeClass size_class);
   /// Sends v1::CreditWaits.
@@ -95,7 +95,7 @@ class LinkCredit {
 
   std::map<std::string, Host, std::less<>> hosts_;
   std::unordered_map<std::uint64_t, Session> sessions_;
-  Line allowed_;  // the claims that have been given credit, and have not spent it
+  WaitQueue allowed_;  // the claims that have been given credit, and have not spent it
   std::vector<Host*> changed_hosts_;
   std::vector<std::uint64_t> changed_sessions_;
   std::vector<v1::ConsumerEvent> events_;

@@ -16,7 +16,7 @@ namespace {
 
 constexpr std::size_t kArenaBlock = 256 << 10;
 // Estimated memory overhead of buffering one frame while this node's catalog catches up.
-constexpr std::size_t kHeldFrameBytes = 256;
+constexpr std::size_t kDeferredFrameBytes = 256;
 // Limits on the reports of refused routers. A running router tries again well within this time.
 constexpr std::size_t kMaxRefusedRouters = 64;
 constexpr std::size_t kMaxHelloBytes = 1024;
@@ -29,9 +29,9 @@ google::protobuf::ArenaOptions arena_options(std::vector<char>& block) {
   return options;
 }
 
-std::size_t held_bytes_of(const WireMessage& message) {
+std::size_t deferred_bytes_of(const WireMessage& message) {
   const std::size_t header = message.frame ? message.frame->ByteSizeLong() : message.header.size();
-  return header + message.bodies.size() + kHeldFrameBytes;
+  return header + message.bodies.size() + kDeferredFrameBytes;
 }
 
 Status not_allowed(std::string text) {
@@ -80,8 +80,8 @@ struct LinkServer::Peer {
   TimePoint state_sent_at{};
   /// Received frames that wait until this node's catalog catches up with the sender's, oldest
   /// first.
-  std::deque<WireMessage> held;
-  std::size_t held_bytes = 0;
+  std::deque<WireMessage> deferred;
+  std::size_t deferred_bytes = 0;
 };
 
 LinkServer::LinkServer(Options options, ServerTransport& transport, Logger& log)
@@ -267,7 +267,7 @@ void LinkServer::on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame
   peer.reconnects = frame.reconnects();
   if (frame.has_heartbeat() || refuse_other_catalog(peer, frame)) return;
   if (must_wait(peer, frame)) {
-    hold(peer, std::move(message));
+    defer(peer, std::move(message));
   } else if (!peer.failed) {
     dispatch(peer, frame, std::move(message.bodies));
   }
@@ -290,7 +290,7 @@ bool LinkServer::must_wait(Peer& peer, const v1::PeerFrame& frame) {
         Notify::kPeer);
     return false;
   }
-  return frame.catalog_index() > applied_.index.value || !peer.held.empty() ||
+  return frame.catalog_index() > applied_.index.value || !peer.deferred.empty() ||
          prepare(frame) == Step::kRetryLater;
 }
 
@@ -312,11 +312,11 @@ bool LinkServer::refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame) {
   return true;
 }
 
-void LinkServer::hold(Peer& peer, WireMessage message) {
-  if (peer.held.empty()) handler_->on_peer_held(peer.id, true);
-  peer.held_bytes += held_bytes_of(message);
-  peer.held.push_back(std::move(message));
-  if (peer.held_bytes > options_.held_bytes) {
+void LinkServer::defer(Peer& peer, WireMessage message) {
+  if (peer.deferred.empty()) handler_->on_peer_deferred(peer.id, true);
+  peer.deferred_bytes += deferred_bytes_of(message);
+  peer.deferred.push_back(std::move(message));
+  if (peer.deferred_bytes > options_.deferred_bytes) {
     fail(peer,
          Status(Code::kResourceError,
                 fmt::format(
@@ -358,23 +358,23 @@ bool LinkServer::set_catalog(const CatalogPosition& applied, TimePoint now) {
   if (!std::exchange(awaits_handler_, false) && applied.index == applied_.index) return false;
   applied_ = applied;
   now_ = now;
-  for (const auto& [id, peer] : peers_) release_held(*peer);
+  for (const auto& [id, peer] : peers_) handle_deferred(*peer);
   reap();
   return true;
 }
 
-void LinkServer::release_held(Peer& peer) {
-  while (!peer.held.empty() && !peer.failed) {
-    WireMessage& message = peer.held.front();
+void LinkServer::handle_deferred(Peer& peer) {
+  while (!peer.deferred.empty() && !peer.failed) {
+    WireMessage& message = peer.deferred.front();
     v1::PeerFrame* frame = parse(message);
     SEGUE_CHECK(frame != nullptr);  // the frame already parsed once, when it arrived
     if (refuse_other_catalog(peer, *frame) || frame->catalog_index() > applied_.index.value) return;
     if (prepare(*frame) == Step::kRetryLater) return;
-    peer.held_bytes -= held_bytes_of(message);
+    peer.deferred_bytes -= deferred_bytes_of(message);
     SharedBytes bodies = std::move(message.bodies);
     dispatch(peer, *frame, std::move(bodies));
-    peer.held.pop_front();
-    if (peer.held.empty()) handler_->on_peer_held(peer.id, false);
+    peer.deferred.pop_front();
+    if (peer.deferred.empty()) handler_->on_peer_deferred(peer.id, false);
   }
 }
 
@@ -405,7 +405,7 @@ TimePoint LinkServer::next_timer() const {
 void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
   const bool notify = state.leads_catalog() != state_.leads_catalog() ||
                       state.reaches_catalog_leader() != state_.reaches_catalog_leader() ||
-                      state.vouched_catalog_index() != state_.vouched_catalog_index() ||
+                      state.reported_catalog_index() != state_.reported_catalog_index() ||
                       state.catalog_is_slow() != state_.catalog_is_slow() ||
                       state.catalog_term() != state_.catalog_term() ||
                       state.replicates() != state_.replicates() ||
@@ -485,7 +485,7 @@ void LinkServer::transmit(Peer& peer, v1::NodeFrame& frame,
                           const std::vector<SharedBytes>& bodies) {
   if (peer.failed) return;
   frame.mutable_link()->set_epoch(peer.link.epoch());
-  frame.mutable_link()->set_sequence(peer.link.stamp(now_));
+  frame.mutable_link()->set_sequence(peer.link.next_sequence(now_));
   frame.mutable_link()->set_acknowledged(peer.link.received());
   if (!transport_.send_frame(peer.route, frame, bodies)) {
     fail(peer, Status(Code::kResourceError, "the peer disconnected or stopped reading"),

@@ -59,7 +59,7 @@ class LinkServer final : public PeerOutput {
     Duration heartbeat = std::chrono::seconds(1);
     std::uint64_t publish_window_bytes = 64ull << 20;
     /// Max bytes of frames buffered per peer while this node's catalog lags behind the peer's.
-    std::size_t held_bytes = 128ull << 20;
+    std::size_t deferred_bytes = 128ull << 20;
     std::uint32_t pid = 0;  // this node's process id, sent to peers in the handshake
     std::string machine = {};
   };
@@ -129,10 +129,10 @@ class LinkServer final : public PeerOutput {
   /// Fails the link and returns true if the peer uses an unrelated catalog, such as one from before
   /// the cluster was recreated.
   bool refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame);
-  void hold(Peer& peer, WireMessage message);
+  void defer(Peer& peer, WireMessage message);
   void dispatch(Peer& peer, v1::PeerFrame& frame, SharedBytes bodies);
   void relay(Peer& sender, v1::Relay& message);
-  void release_held(Peer& peer);
+  void handle_deferred(Peer& peer);
   v1::PeerFrame* parse(const WireMessage& message);
 
   void transmit(Peer& peer, v1::NodeFrame& frame, const std::vector<SharedBytes>& bodies);
@@ -151,7 +151,7 @@ class LinkServer final : public PeerOutput {
   TimePoint now_{};
   CatalogPosition applied_;
   std::uint64_t client_publishes_ = 0;
-  bool awaits_handler_ = false;  // a held frame waits for PeerHandler::prepare()
+  bool awaits_handler_ = false;  // a deferred frame waits for PeerHandler::prepare()
   v1::NodeState state_;
   LostRouters lost_routers_;
   std::map<std::string, Refusal> refused_routers_;  // by id

@@ -49,7 +49,7 @@ class PeerHandler {
   /// peer's later frames then wait, and the call is repeated in the next loop iteration.
   virtual Step prepare(const v1::PeerFrame& /*frame*/) { return Step::kDone; }
   /// Called when the peer's frames begin to wait for this node, and when the last one is handled.
-  virtual void on_peer_held(PeerId /*peer*/, bool /*held*/) {}
+  virtual void on_peer_deferred(PeerId /*peer*/, bool /*deferred*/) {}
   /// Handles any frame except hello, heartbeat and close. The frame may be modified and is valid
   /// only during the call. Returning an error closes the link.
   virtual Status on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bodies) = 0;

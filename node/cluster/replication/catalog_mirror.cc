@@ -116,7 +116,7 @@ std::string conversion_problem(const ReplicationContext& context) {
 void update_catalog(ReplicationContext& context, bool ready) {
   CatalogLeadership* leadership = context.catalog.leadership();
   if (leadership == nullptr || !context.catalog.is_current() ||
-      leadership->holds_back(context.now()) || context.catalog.state().members().empty()) {
+      leadership->defers_feed(context.now()) || context.catalog.state().members().empty()) {
     return;
   }
   if (is_replicated(context.placement(kCatalogShard))) {

@@ -82,8 +82,8 @@ void CatchUp::on_records(Target& target, const storage::HeldLogReader::Records& 
     if (feed == nullptr || next_record_of(*feed) != record.index) continue;
     ReplicaLog& log = feed->log;
     const LogPosition expected = log.position(feed->sent.index + feed->entries.size() + 1);
-    const std::optional<EntryStamp> stamp = EntryStamp::read(record.command.view());
-    if (stamp && stamp->position == expected) {
+    const std::optional<EntryHeader> header = EntryHeader::read(record.command.view());
+    if (header && header->position == expected) {
       feed->entries.push_back({expected, record.command, record.bodies});
     } else {
       // The WAL has the wrong entry, so a repair has changed it. Stop using the entries that are

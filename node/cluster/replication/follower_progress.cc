@@ -184,7 +184,7 @@ ReplicaLog::Entry FollowerProgress::take_next_entry() {
   return entry;
 }
 
-bool FollowerProgress::withholds_entries() const {
+bool FollowerProgress::defers_entries() const {
   // Send no new entries to a follower that is short of memory or disk space, unless commits wait
   // for it. Do resend the entries that it already has. They take no extra space, and it cannot
   // apply and free them until it knows that they match the leader's.
@@ -195,7 +195,7 @@ bool FollowerProgress::withholds_entries() const {
 
 bool FollowerProgress::has_unsent() const {
   return state_ == State::kReplicating && has_next_entry() && context_.link(node_) != nullptr &&
-         !withholds_entries();
+         !defers_entries();
 }
 
 bool FollowerProgress::send_entries(std::uint64_t keep_after) {
@@ -247,9 +247,9 @@ void FollowerProgress::on_tick() {
     const std::uint64_t logged = log_.bytes_after(std::exchange(counted_, log_.last().index));
     if (is_healthy()) feed_->convergence.on_logged(logged);
   }
-  // Withheld entries do not count as a stall. A stalled follower cannot join the in-sync set, and
+  // Deferred entries do not count as a stall. A stalled follower cannot join the in-sync set, and
   // the shard may need it to commit the acknowledgements that free its space.
-  const bool awaits_joining = synced_ == sent_.index && !is_catching_up() && withholds_entries();
+  const bool awaits_joining = synced_ == sent_.index && !is_catching_up() && defers_entries();
   if (synced_ == log_.last().index || awaits_joining) progress_at_ = context_.now();
 }
 

@@ -56,8 +56,8 @@ class FollowerProgress {
   /// Returns true if the follower has needed the WAL, and has yet to be sent the entire log.
   bool is_catching_up() const { return feed_ != nullptr || needs_wal(); }
   /// Returns true if publishers must wait, so that the follower's lag shrinks.
-  bool holds_publishers() const {
-    return feed_ != nullptr && feed_->convergence.holds_publishers() && is_healthy() &&
+  bool pauses_publishers() const {
+    return feed_ != nullptr && feed_->convergence.pauses_publishers() && is_healthy() &&
            !context_.pace.is_slow(node_);
   }
   bool is_responsive() const { return silent_for() < context_.timeouts.lease(); }
@@ -90,7 +90,7 @@ class FollowerProgress {
   bool needs_wal() const { return sent_.index < log_.base().index; }
   bool has_next_entry() const;
   /// Returns true if the follower is short of memory or disk space, and commits do not wait for it.
-  bool withholds_entries() const;
+  bool defers_entries() const;
   ReplicaLog::Entry take_next_entry();
   /// Returns true if the follower has had entries to sync, but has made no progress for much longer
   /// than the other nodes need.

@@ -155,7 +155,7 @@ std::optional<v1::Throttle> FollowerSet::throttle() const {
     const ReplicaLink* link = context_.link(follower.node());
     if (link != nullptr && link->health().blocked() && is_required(follower))
       return make_throttle(alarm_reason(link->health().blocked_by()), follower.node());
-    if (follower.holds_publishers()) cause = make_throttle(v1::THROTTLE_CATCH_UP);
+    if (follower.pauses_publishers()) cause = make_throttle(v1::THROTTLE_CATCH_UP);
   }
   return cause;
 }

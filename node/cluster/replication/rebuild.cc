@@ -38,7 +38,7 @@ Result<Step> Rebuild::step(ReplicaLeader& leader) {
   const Status sent = sender_.step();
   if (sent.code() == Code::kCorruption) context_.host.log(shard_)->note_defect({sent.message()});
   SEGUE_RETURN_IF_ERROR(sent);
-  leader.set_rebuilding(copy_, sender_.convergence().holds_publishers() &&
+  leader.set_rebuilding(copy_, sender_.convergence().pauses_publishers() &&
                                    sender_.stalled_for() < context_.timeouts.lease());
   SEGUE_RETURN_IF_ERROR(sender_.check_progress());
   return Step::kRetryLater;

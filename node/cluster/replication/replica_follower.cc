@@ -86,9 +86,9 @@ v1::AppendReply::Result ReplicaFollower::accept(const std::string& leader, const
   has_matched_ |= !parts.empty();
   matched_ = append.previous_index();
   for (std::size_t at = 0; at < parts.size(); at += 2) {
-    const std::optional<EntryStamp> stamp = EntryStamp::read(parts[at].view());
+    const std::optional<EntryHeader> header = EntryHeader::read(parts[at].view());
     const Status appended =
-        stamp && stamp->position.index == ++matched_ && stamp->position.epoch <= append.epoch()
+        header && header->position.index == ++matched_ && header->position.epoch <= append.epoch()
             ? log_.append(parts[at], parts[at + 1])
             : Status(Code::kCorruption, "the leader sent an entry out of order");
     if (appended) continue;

@@ -94,7 +94,7 @@ void ReplicaLeader::step() {
   });
   log_.trim(keep_after, catching_up || rebuilding_ != 0);
   std::optional<v1::Throttle> cause = followers_->throttle();
-  if (!cause && holds_publishers_) cause = make_throttle(v1::THROTTLE_CATCH_UP);
+  if (!cause && pauses_publishers_) cause = make_throttle(v1::THROTTLE_CATCH_UP);
   context_.node.host.throttle(shard_, std::move(cause));
   for (FollowerProgress& follower : followers_->all()) follower.send_heartbeat(keep_after);
 
@@ -305,11 +305,11 @@ const FollowerProgress* ReplicaLeader::find_copy(std::uint64_t copy) const {
   return found != followers_->all().end() ? &*found : nullptr;
 }
 
-void ReplicaLeader::set_rebuilding(std::uint64_t copy, bool holds_publishers) {
+void ReplicaLeader::set_rebuilding(std::uint64_t copy, bool pauses_publishers) {
   rebuilding_ = copy;
   const FollowerProgress* target = find_copy(copy);
-  holds_publishers_ =
-      holds_publishers && target != nullptr && !context_.pace.is_slow(target->node());
+  pauses_publishers_ =
+      pauses_publishers && target != nullptr && !context_.pace.is_slow(target->node());
 }
 
 // ---- Reports

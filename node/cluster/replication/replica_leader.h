@@ -55,7 +55,7 @@ class ReplicaLeader {
   /// Returns the follower whose copy id is `copy`, or null.
   const FollowerProgress* find_copy(std::uint64_t copy) const;
   /// Sets the copy that is receiving a snapshot (0 for none), and whether publishers must wait.
-  void set_rebuilding(std::uint64_t copy, bool holds_publishers);
+  void set_rebuilding(std::uint64_t copy, bool pauses_publishers);
   /// Returns true if a handover is in progress, or a follower could take over now.
   bool can_hand_over() const { return !successor_.empty() || !choose_successor().empty(); }
 
@@ -94,7 +94,7 @@ class ReplicaLeader {
   std::uint64_t first_index_ = 0;              // 0 until the epoch's first entry is logged
   std::optional<FollowerSet> followers_;       // set once that entry is synced
   std::uint64_t rebuilding_ = 0;
-  bool holds_publishers_ = false;
+  bool pauses_publishers_ = false;
   TimePoint commit_progress_at_;
   TimePoint had_most_routers_at_;
   std::uint64_t committed_at_last_tick_ = 0;

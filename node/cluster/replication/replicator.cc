@@ -449,7 +449,7 @@ void Replicator::on_replies(const std::string& node, const v1::ReplicationReplie
     if (Replica* replica = find(vote.shard())) replica->on_vote(node, vote);
   }
   // A frame without append replies or votes reports the peer's health. Step every shard that this
-  // node leads, because it may be throttling publishers or withholding entries for that peer.
+  // node leads, because it may be throttling publishers or deferring entries for that peer.
   if (!replies.appends().empty() || !replies.votes().empty()) return;
   if (!replies.has_pace()) on_activity();
   for (std::uint32_t shard = 0; shard < shard_count(); ++shard) {

@@ -52,18 +52,30 @@ LogPosition StaleCopy::committed() const {
 }
 
 void StaleCopy::on_tick() {
-  const bool stale = exists();
-  if (!stale) {
-    replaceable_epoch_ = 0;
-    contradicts_ = false;
-  }
+  if (!exists()) forget_verdict();
   const auto copy = context_.node.copies.copy(shard_);
   if (!copy || storing_ || context_.now() < next_attempt_) return;
   // Save the set-aside flag, or clear it if force-leader has put this copy back in the record. Read
   // etcd first, because after a restart the record may be an old one that still lists the copy.
-  if (copy->set_aside != is_set_aside() && context_.records.has_read())
-    return store_set_aside(*copy);
-  if (!stale || copy->set_aside || is_replaceable() || committed().epoch == 0) return;
+  const bool is_flag_outdated = copy->set_aside != is_set_aside() && context_.records.has_read();
+  if (is_flag_outdated) {
+    store_set_aside(*copy);
+  } else if (needs_verdict(*copy)) {
+    request_verdict();
+  }
+}
+
+void StaleCopy::forget_verdict() {
+  replaceable_epoch_ = 0;
+  contradicts_ = false;
+}
+
+bool StaleCopy::needs_verdict(const storage::ShardCopy& copy) const {
+  // A copy without committed entries has nothing that the leader could lack.
+  return exists() && !copy.set_aside && !is_replaceable() && committed().epoch != 0;
+}
+
+void StaleCopy::request_verdict() {
   ReplicaLink* link = context_.link(record()->leader());
   if (link == nullptr) return;
   next_attempt_ = context_.now() + context_.timeouts.heartbeat();

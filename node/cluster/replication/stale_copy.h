@@ -32,14 +32,19 @@ class StaleCopy {
   const v1::ReplicaSet* record() const { return context_.records.find(shard_); }
   /// Returns the last entry that the copy knows to be committed. Its epoch is 0 if there is none.
   LogPosition committed() const;
+  void forget_verdict();
+  bool needs_verdict(const storage::ShardCopy& copy) const;
+  /// Asks the leader whether its log has committed(). on_verdict() receives the answer.
+  void request_verdict();
+  /// Inverts the set-aside flag of `copy` on disk.
   void store_set_aside(const storage::ShardCopy& copy);
 
   ReplicationContext& context_;
   const ShardId shard_;
   std::uint64_t replaceable_epoch_ = 0;  // the epoch whose leader declared the copy replaceable
-  bool contradicts_ = false;
-  bool storing_ = false;
-  TimePoint next_attempt_{};
+  bool contradicts_ = false;             // the leader has reported that it lacks committed entries
+  bool storing_ = false;                 // the set-aside flag is being written
+  TimePoint next_attempt_{};             // the earliest time for the next request or write
 };
 
 /// Returns the leader's verdict on a stale copy whose last committed entry is `entry`. `log` and

@@ -8,10 +8,10 @@
 namespace segue::node {
 namespace {
 
-// Clients wait while the shard is sealed or its publishers are held, so both end after a short
+// Clients wait while the shard is sealed or its publishers are paused, so both end after a short
 // stall.
 constexpr std::chrono::seconds kSealStallLimit{3};
-constexpr std::chrono::seconds kHoldStallLimit{1};
+constexpr std::chrono::seconds kPauseStallLimit{1};
 
 }  // namespace
 
@@ -92,7 +92,7 @@ void OutgoingMove::catch_up() {
       convergence.is_close(applied, LogIndex(target.applied()), context_.clock.now()) &&
       !sender_.is_reading();
   std::optional<v1::Throttle> cause;
-  if (convergence.holds_publishers() && sender_.stalled_for() < kHoldStallLimit)
+  if (convergence.pauses_publishers() && sender_.stalled_for() < kPauseStallLimit)
     cause = make_throttle(v1::THROTTLE_CATCH_UP);
   context_.host.throttle(shard_, std::move(cause));
   if (!close) return;

@@ -7,9 +7,9 @@ namespace {
 
 constexpr Duration kShortLap = std::chrono::milliseconds(10);
 // A lap with this little data also counts as short. Otherwise a move over a slow link or disk,
-// where even an empty lap takes longer than kShortLap, would hold publishers for nothing.
+// where even an empty lap takes longer than kShortLap, would pause publishers for nothing.
 constexpr std::uint64_t kShortLapBytes = 256 << 10;
-// Holding publishers does not stop settles or delayed messages, so accept a longer pause in the
+// Pausing publishers does not stop settles or delayed messages, so accept a longer pause in the
 // end.
 constexpr std::uint32_t kMaxLaps = 64;
 

@@ -15,7 +15,7 @@ namespace segue::node {
 /// source had when the lap began. A seal takes about as long as the next lap would.
 class Convergence {
  public:
-  /// Limited publishers are held once they are `burst_bytes` ahead of their share.
+  /// Limited publishers are paused once they are `burst_bytes` ahead of their share.
   explicit Convergence(std::uint64_t burst_bytes) : burst_bytes_(burst_bytes) {}
 
   /// Records that the shard has logged, or the move has sent, another `bytes`.
@@ -25,7 +25,7 @@ class Convergence {
   /// Turns on or off the limit that keeps publishers to half the speed of the transfer. is_close()
   /// turns it on until the target is close.
   void limit_publishers(bool on);
-  bool holds_publishers() const { return debt_bytes_ > burst_bytes_; }
+  bool pauses_publishers() const { return debt_bytes_ > burst_bytes_; }
 
   /// Takes the last applied entries of both sides. Returns true if now is a good time to seal.
   bool is_close(LogIndex source, LogIndex target, TimePoint now);

@@ -184,7 +184,7 @@ void ShardSender::send_chunk(const storage::SnapshotChunk& chunk) {
   final_round_ = chunk.final_round;
   if (chunk.last) sent_ = chunk.applied;
   // Limit publishers only during a later round. Between rounds nothing is sent, so the limit would
-  // hold them for an entire checkpoint.
+  // pause them for an entire checkpoint.
   convergence_.limit_publishers(chunk.round > 1 && chunk.remaining_bytes > 0);
   if (chunk.round > 1) bytes_per_second_ = 0;
   if (bytes_per_second_ > 0) {

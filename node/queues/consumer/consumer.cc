@@ -51,7 +51,7 @@ void Consumer::subscribe(Queue& queue, const v1::Subscribe& request) {
   reports_positions_ = request.reports_positions();
   counts_headers_ = request.counts_headers();
   pauses_on_timeout_ = request.pauses_on_timeout();
-  may_withhold_ = request.may_withhold();
+  may_return_unsent_ = request.may_return_unsent();
   priority_ = request.priority();
   session_ = request.session();
   window_bytes_ = request.window_bytes();
@@ -75,7 +75,7 @@ void Consumer::save(v1::MovedConsumer& moved) const {
   terms.set_paused(paused_);
   terms.set_counts_headers(counts_headers_);
   terms.set_pauses_on_timeout(pauses_on_timeout_);
-  terms.set_may_withhold(may_withhold_);
+  terms.set_may_return_unsent(may_return_unsent_);
   terms.set_session(session_);
   terms.set_subscribed_ms(subscribed_ms_);
   terms.set_activated_ms(activated_ms_);
@@ -83,7 +83,7 @@ void Consumer::save(v1::MovedConsumer& moved) const {
   moved.set_number(number_);
   moved.set_for_gets(for_gets());
   moved.set_stopped(stopped_);
-  moved.set_handed_over(stopped_ && in_line_of_ == nullptr);
+  moved.set_handed_over(stopped_ && candidate_of_ == nullptr);
   moved.set_delivered(next_number_ - 1);
   moved.set_received(last_received_);
   for (const auto& [first_number, run] : unacked_.by_number()) {
@@ -105,7 +105,7 @@ void Consumer::restore(const v1::MovedConsumer& moved) {
   next_number_ = moved.delivered() + 1;
   if (for_gets()) session_ = moved.terms().session();
   last_received_ = std::min(moved.received(), moved.delivered());
-  last_counted_ = may_withhold_ ? last_received_ : moved.delivered();
+  last_counted_ = may_return_unsent_ ? last_received_ : moved.delivered();
   for (int i = 0; i < std::min(moved.in_flight_numbers_size(), moved.in_flight_bytes_size()); ++i) {
     window_.add({moved.in_flight_numbers(i), moved.in_flight_bytes(i)});
   }
@@ -222,7 +222,7 @@ std::uint32_t Consumer::claim_credit(const MessageRun& run, std::uint32_t count,
 std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs_ack) {
   const std::uint64_t first = next_number_;
   next_number_ += run.count;
-  if (!may_withhold_) last_counted_ = next_number_ - 1;
+  if (!may_return_unsent_) last_counted_ = next_number_ - 1;
   const std::uint64_t bytes = run.body_bytes();
   last_delivery_bytes_ = bytes;
   if (window_bytes_ > 0) {

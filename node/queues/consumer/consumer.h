@@ -55,7 +55,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Records the session that fetches the messages. Requires for_gets().
   void set_get_session(std::uint64_t session) { session_ = session; }
   /// Orders the consumers of a single-active-consumer queue by arrival. 0 on other queues.
-  std::uint64_t line_position() const { return line_position_; }
+  std::uint64_t candidate_position() const { return candidate_position_; }
   /// See v1::Subscribed. Both are 0 unless the queue has a single active consumer, but a consumer
   /// that displaces others always has the first.
   std::int64_t subscribed_ms() const { return subscribed_ms_; }
@@ -69,8 +69,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   void resume() { suspended_ = false; }
 
   void subscribe(Queue& queue, const v1::Subscribe& request);
-  /// Sets the stamp of a consumer that displaces others. See DisplacementOrder.
-  void set_stamp(std::int64_t stamp) { subscribed_ms_ = stamp; }
+  /// Sets the subscription time of a consumer that displaces others. See DisplacementOrder.
+  void set_subscribed_ms(std::int64_t time_ms) { subscribed_ms_ = time_ms; }
   void read_stream(StreamCursor cursor) {
     stream_ = std::make_unique<StreamCursor>(std::move(cursor));
     reports_positions_ = true;
@@ -88,8 +88,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   void pause() { paused_ = true; }
   /// Returns true if the router may return deliveries without passing them on. They are then
   /// counted when the client has received them, and not when they are sent.
-  bool may_withhold() const { return may_withhold_; }
-  void allow_withholding() { may_withhold_ = true; }
+  bool may_return_unsent() const { return may_return_unsent_; }
+  void allow_unsent_returns() { may_return_unsent_ = true; }
   /// Marks the deliveries up to tag `number` as counted. Returns those that were not counted yet
   /// and are unacknowledged.
   std::vector<Unacked::Numbered> take_uncounted(std::uint64_t number);
@@ -109,7 +109,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Returns the single-active-consumer queue on which this consumer is active or on standby, or
   /// null if there is none. After a cancel without a handover, still returns the queue until the
   /// consumer has settled all its deliveries.
-  Queue* in_line_of() const { return in_line_of_; }
+  Queue* candidate_of() const { return candidate_of_; }
   bool for_gets() const { return queue_ == nullptr && !stopped_; }
   /// Returns null unless the consumer reads a stream. Its unacknowledged deliveries then name the
   /// lane kNoLane, so that settling them only returns credit.
@@ -207,7 +207,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   bool reports_positions_ = false;
   bool counts_headers_ = false;
   bool pauses_on_timeout_ = false;
-  bool may_withhold_ = false;
+  bool may_return_unsent_ = false;
   std::int32_t priority_ = 0;
   std::uint32_t prefetch_count_ = 0;
   std::uint64_t prefetch_bytes_ = 0;
@@ -224,8 +224,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   AckDeadlines* deadlines_ = nullptr;  // null until the first deadline is set
   std::unique_ptr<CreditClaim> claim_;
   std::uint64_t session_ = 0;
-  Queue* in_line_of_ = nullptr;
-  std::uint64_t line_position_ = 0;
+  Queue* candidate_of_ = nullptr;
+  std::uint64_t candidate_position_ = 0;
   std::int64_t subscribed_ms_ = 0;
   std::int64_t activated_ms_ = 0;
   bool in_ring_ = false;

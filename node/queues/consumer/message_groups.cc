@@ -21,7 +21,7 @@ MessageGroups::~MessageGroups() {
 MessageGroups::Claim MessageGroups::claim(Key key) const {
   const auto found = groups_.find(key);
   if (key == kNoGroup || found == groups_.end()) return {false, kept_.owner(queue_, key)};
-  return {!found->second.held.empty(), found->second.owner};
+  return {!found->second.deferred.empty(), found->second.owner};
 }
 
 MessageGroups::Group& MessageGroups::group_of(Key key) {
@@ -40,11 +40,11 @@ MessageGroups::TrackedMap::iterator MessageGroups::remove(TrackedMap::iterator a
   return tracked_.erase(at);
 }
 
-void MessageGroups::hold(Key key, Sequence sequence) {
+void MessageGroups::defer(Key key, Sequence sequence) {
   Group& group = group_of(key);
   add(sequence.value, group, false);
-  group.held.insert(group.held.end(), sequence.value);
-  ++held_;
+  group.deferred.insert(group.deferred.end(), sequence.value);
+  ++deferred_;
   if (group.listed_at == 0) list(group);
 }
 
@@ -60,8 +60,8 @@ void MessageGroups::deliver(Consumer& consumer, Key key, Sequence sequence) {
   } else {
     SEGUE_CHECK(tracked->second.group == &group && !tracked->second.unacked);
     tracked->second.unacked = true;
-    group.held.erase(sequence.value);
-    --held_;
+    group.deferred.erase(sequence.value);
+    --deferred_;
   }
   SEGUE_CHECK(group.owner == nullptr || group.owner == &consumer);
   if (group.unacked == 0) ++owned_;
@@ -84,8 +84,8 @@ bool MessageGroups::on_removed(NumberRange sequences) {
     if (at->second.unacked) {
       end_delivery(group);
     } else {
-      group.held.erase(at->first);
-      --held_;
+      group.deferred.erase(at->first);
+      --deferred_;
     }
     at = remove(at);
     list(group);
@@ -103,8 +103,8 @@ void MessageGroups::on_requeued(NumberRange sequences) {
     if (!at->second.unacked) continue;
     Group& group = *at->second.group;
     at->second.unacked = false;
-    group.held.insert(at->first);
-    ++held_;
+    group.deferred.insert(at->first);
+    ++deferred_;
     end_delivery(group);
     list(group);
   }
@@ -155,11 +155,11 @@ MessageGroups::Key MessageGroups::key_at(Sequence sequence) const {
 
 void MessageGroups::list(Group& group) {
   unlist(group);
-  if (group.held.empty()) {
+  if (group.deferred.empty()) {
     if (group.unacked == 0) groups_.erase(Key{group.key});
     return;
   }
-  group.listed_at = *group.held.begin();
+  group.listed_at = *group.deferred.begin();
   group.listed_for = group.owner;
   ready_[group.owner][group.listed_at] = &group;
   if (group.owner != nullptr && group.owner->in_ring()) on_credit(*group.owner);
@@ -174,7 +174,7 @@ void MessageGroups::unlist(Group& group) {
 }
 
 void MessageGroups::on_credit(Consumer& consumer) {
-  if (has_held_for(consumer)) runnable_[{consumer.peer(), consumer.number()}] = &consumer;
+  if (has_deferred_for(consumer)) runnable_[{consumer.peer(), consumer.number()}] = &consumer;
 }
 
 void MessageGroups::on_stopped(const Consumer& consumer) {
@@ -203,7 +203,7 @@ void MessageGroups::restore(const v1::MovedGroups& moved, Sequence cursor) {
   for (int i = 0; i < std::min(moved.sequences_size(), moved.keys_size()); ++i) {
     const Sequence sequence{moved.sequences(i)};
     const Sequence previous{tracked_.empty() ? 0 : tracked_.rbegin()->first};
-    if (previous < sequence && sequence < cursor) hold(moved.keys(i), sequence);
+    if (previous < sequence && sequence < cursor) defer(moved.keys(i), sequence);
   }
   for (const v1::Range& range : moved.ungrouped()) {
     if (range.first() > range.last() || range.last() >= cursor.value) continue;

@@ -25,8 +25,8 @@ class Consumer;
 /// A group without such messages belongs to the consumer that KeptKeys names, if any.
 ///
 /// Delivery skips a message whose group is busy, so that other groups can proceed. Skipped and
-/// requeued messages are called "held". Only held and unacknowledged messages are tracked, so the
-/// cost does not grow with the queue's length. Reactor thread only.
+/// requeued messages are called "deferred". Only deferred and unacknowledged messages are tracked,
+/// so the cost does not grow with the queue's length. Reactor thread only.
 class MessageGroups {
  public:
   /// The result of KeySource::hash(), which is 0 for no group. Groups whose hashes collide act as
@@ -57,9 +57,9 @@ class MessageGroups {
   Claim claim(Key key) const;
 
   /// Returns true if the limit on skipped and requeued messages (kWindow) has been reached.
-  bool is_full() const { return held_ >= window_; }
+  bool is_full() const { return deferred_ >= window_; }
   /// Sets a message aside for later delivery, because its group cannot take a delivery now.
-  void hold(Key key, Sequence sequence);
+  void defer(Key key, Sequence sequence);
   /// Records an unacknowledged delivery, which makes `consumer` the group's owner.
   void deliver(Consumer& consumer, Key key, Sequence sequence);
   /// Stops tracking removed messages. Returns true if that may unblock a delivery.
@@ -83,7 +83,7 @@ class MessageGroups {
   void on_credit(Consumer& consumer);
   /// Call when `consumer` is cancelled. Drops any delivery that is scheduled for it.
   void on_stopped(const Consumer& consumer);
-  bool has_held_for(const Consumer& consumer) const { return ready_.contains(&consumer); }
+  bool has_deferred_for(const Consumer& consumer) const { return ready_.contains(&consumer); }
   /// Returns and clears the consumers scheduled for delivery. Each has credit and owns a group with
   /// messages waiting.
   std::vector<Consumer*> take_runnable();
@@ -94,8 +94,8 @@ class MessageGroups {
 
   /// Hands all tracked messages to the shard's next leader, and forgets them.
   void move_to(v1::MovedGroups& moved);
-  /// Tracks the messages of `moved` as held, instead of as requeued ones without a group. Ignores
-  /// any from the lane's `cursor` on.
+  /// Tracks the messages of `moved` as deferred, instead of as requeued ones without a group.
+  /// Ignores any from the lane's `cursor` on.
   void restore(const v1::MovedGroups& moved, Sequence cursor);
   /// Turns restored messages into unacknowledged deliveries of `consumer`.
   void restore_unacked(Consumer& consumer, NumberRange sequences);
@@ -104,8 +104,8 @@ class MessageGroups {
   struct Group {
     Key key = kNoGroup;
     Consumer* owner = nullptr;
-    std::uint64_t unacked = 0;     // number of messages that `owner` has not acked yet
-    std::set<std::uint64_t> held;  // skipped or requeued messages awaiting delivery
+    std::uint64_t unacked = 0;         // number of messages that `owner` has not acked yet
+    std::set<std::uint64_t> deferred;  // skipped or requeued messages awaiting delivery
     /// Locates this group in `ready_`: its entry is ready_[listed_for][listed_at]. `listed_at` is 0
     /// if the group has no entry.
     std::uint64_t listed_at = 0;
@@ -132,7 +132,7 @@ class MessageGroups {
   std::unordered_map<Key, Group> groups_;
   TrackedMap tracked_;  // skipped, requeued and unacknowledged messages, by sequence
   RangeSet ungrouped_;  // requeued messages that have no group
-  std::size_t held_ = 0;
+  std::size_t deferred_ = 0;
   std::size_t owned_ = 0;
   /// Indexes the groups that have skipped or requeued messages, to find a consumer's next message
   /// quickly. The outer key is the consumer that owns the group, or null. The inner key is the

@@ -24,35 +24,35 @@ constexpr Sequence sequence_at(std::uint64_t offset) {
 /// Keeps a named reader's stored position from passing messages that it may not have processed.
 ///
 /// A stream does not redeliver, so only the reader's next subscription gets such a message again. A
-/// hold therefore lasts for good if the reader is stopping, but ends if the reader carries on.
-/// Needs constant memory, at the price that a hold may last until the next one ends too.
-class PositionHolds {
+/// pin therefore lasts for good if the reader is stopping, but ends if the reader carries on.
+/// Needs constant memory, at the price that a pin may last until the next one ends too.
+class PositionPins {
  public:
-  struct Hold {
+  struct Pin {
     Sequence at;
-    Sequence until;  // processing this message or a later one ends the hold
+    Sequence until;  // processing this message or a later one ends the pin
   };
 
-  void add(Hold hold) {
+  void add(Pin pin) {
     if (!older_) {
-      older_ = hold;
+      older_ = pin;
     } else {
-      newer_ = newer_ ? merge(*newer_, hold) : hold;
+      newer_ = newer_ ? merge(*newer_, pin) : pin;
     }
   }
-  /// Ends the holds that the acknowledgement or rejection of `sequence` ends.
+  /// Ends the pins that the acknowledgement or rejection of `sequence` ends.
   void on_processed(Sequence sequence) {
     while (older_ && older_->until <= sequence) older_ = std::exchange(newer_, std::nullopt);
   }
-  /// Returns one hold that covers all of them, or nullopt if there is none.
-  std::optional<Hold> combined() const { return newer_ ? merge(*older_, *newer_) : older_; }
+  /// Returns one pin that covers all of them, or nullopt if there is none.
+  std::optional<Pin> combined() const { return newer_ ? merge(*older_, *newer_) : older_; }
 
  private:
-  static Hold merge(Hold a, Hold b) { return {std::min(a.at, b.at), std::max(a.until, b.until)}; }
+  static Pin merge(Pin a, Pin b) { return {std::min(a.at, b.at), std::max(a.until, b.until)}; }
 
-  // Later holds are merged apart from the oldest, so that frequent requeues cannot prolong it.
-  std::optional<Hold> older_;
-  std::optional<Hold> newer_;
+  // Later pins are merged apart from the oldest, so that frequent requeues cannot prolong it.
+  std::optional<Pin> older_;
+  std::optional<Pin> newer_;
 };
 
 /// The position and the filter of one consumer of a stream.
@@ -63,7 +63,7 @@ struct StreamCursor {
   std::optional<Sequence> search_end{};
   /// True once a delivery was returned unprocessed. The stored position must then stay before it.
   bool has_skipped = false;
-  PositionHolds holds{};
+  PositionPins pins{};
   /// The stored position as this consumer last read or wrote it.
   Sequence stored{};
 
@@ -79,9 +79,9 @@ struct StreamCursor {
     if (!search_end) saved.set_offset(offset_of(next));
     saved.set_resumes(true);
     if (has_skipped) saved.clear_reader();
-    const PositionHolds::Hold hold = holds.combined().value_or(PositionHolds::Hold{});
-    saved.mutable_hold()->set_first(hold.at.value);
-    saved.mutable_hold()->set_last(hold.until.value);
+    const PositionPins::Pin pin = pins.combined().value_or(PositionPins::Pin{});
+    saved.mutable_pin()->set_first(pin.at.value);
+    saved.mutable_pin()->set_last(pin.until.value);
     return saved;
   }
 };

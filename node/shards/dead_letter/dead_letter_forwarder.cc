@@ -10,7 +10,7 @@ namespace segue::node {
 
 namespace {
 
-using HoldCause = DeadLetterHolds::Cause;
+using RetryCause = RetryPoints::Cause;
 
 /// A message that has passed through more queues than this counts as growing (see
 /// ShardPublish.multiplies), because each queue adds an x-death entry.
@@ -31,10 +31,10 @@ constexpr std::uint32_t kMaxReadsPerTenant = 4;
 /// With more sources than this, a virtual host frees its cached disk reads after each turn.
 constexpr std::uint32_t kMaxCachingSources = 8;
 
-/// The number of holds is limited to kMaxHolds for all sources, with a minimum for each. A source
-/// at its limit holds back the whole shard of a full target, instead of only that queue.
-constexpr std::size_t kMaxHolds = 65'536;
-constexpr std::size_t kMinHoldsPerSource = 64;
+/// The number of retry points is limited to kMaxRetryPoints for all sources, with a minimum for
+/// each. A source at its limit defers the whole shard of a full target, instead of only that queue.
+constexpr std::size_t kMaxRetryPoints = 65'536;
+constexpr std::size_t kMinRetryPointsPerSource = 64;
 
 /// How long to wait before dropping an unroutable dead letter. A client may have just created a
 /// binding that this node has not learned about yet.
@@ -100,14 +100,14 @@ void DeadLetterForwarder::restart(QueueId id) {
 }
 
 void DeadLetterForwarder::wake(const SourcePtr& source) {
-  if (!std::exchange(source->in_line, true)) source->tenant->line.push_back(source);
+  if (!std::exchange(source->is_queued, true)) source->tenant->run_queue.push_back(source);
   wake(source->tenant);
 }
 
 void DeadLetterForwarder::wake(const TenantPtr& tenant) {
-  if (tenant->in_line || tenant->line.empty() || !may_run(*tenant)) return;
-  tenant->in_line = true;
-  line_.push_back(tenant);
+  if (tenant->is_queued || tenant->run_queue.empty() || !may_run(*tenant)) return;
+  tenant->is_queued = true;
+  run_queue_.push_back(tenant);
 }
 
 bool DeadLetterForwarder::may_run(const DeadLetterTenant& tenant) const {
@@ -115,7 +115,8 @@ bool DeadLetterForwarder::may_run(const DeadLetterTenant& tenant) const {
 }
 
 bool DeadLetterForwarder::has_retries(DeadLetterSource& source) {
-  return source.holds.review(clock_.now, [&](ShardId shard) { return sender_.available(shard); });
+  return source.retry_points.review(clock_.now,
+                                    [&](ShardId shard) { return sender_.available(shard); });
 }
 
 void DeadLetterForwarder::on_tick() {
@@ -144,12 +145,12 @@ void DeadLetterForwarder::end_iteration() {
   if (!has_pending_work()) return;
   for (Lane* lane : queues_.dead().take_all()) wake(source_of(*lane));
   budget_.refill();
-  while (!line_.empty() && !budget_.exhausted()) {
-    const TenantPtr tenant = std::move(line_.front());
-    line_.pop_front();
-    // Leave `in_line` set during the turn, so that wake() cannot queue the tenant a second time.
+  while (!run_queue_.empty() && !budget_.exhausted()) {
+    const TenantPtr tenant = std::move(run_queue_.front());
+    run_queue_.pop_front();
+    // Leave `is_queued` set during the turn, so that wake() cannot queue the tenant a second time.
     if (may_run(*tenant)) take_turn(*tenant);
-    tenant->in_line = false;
+    tenant->is_queued = false;
     wake(tenant);
   }
 }
@@ -157,10 +158,10 @@ void DeadLetterForwarder::end_iteration() {
 void DeadLetterForwarder::take_turn(DeadLetterTenant& tenant) {
   budget_.spend(kTurnWork);
   const auto suspended = std::exchange(tenant.suspended, std::nullopt);
-  const SourcePtr source = (suspended ? suspended->source : tenant.line.front()).lock();
+  const SourcePtr source = (suspended ? suspended->source : tenant.run_queue.front()).lock();
   if (!suspended) {
-    tenant.line.pop_front();
-    if (source) source->in_line = false;
+    tenant.run_queue.pop_front();
+    if (source) source->is_queued = false;
   }
   Lane* const lane = source && !source->closed ? queues_.find(source->lane) : nullptr;
   if (lane == nullptr || lane->messages.dead().empty()) return;
@@ -206,7 +207,7 @@ Step DeadLetterForwarder::advance(const Turn& turn) {
     if (found == DeadLetterReader::Found::kMissing || forward(turn, *range, run) == Step::kDone) {
       scan.attempt.reset();
       if (turn.is_retry) {
-        source.holds.pass(range->first_number);
+        source.retry_points.pass(range->first_number);
       } else {
         source.next = range->first_number + 1;
       }
@@ -227,13 +228,13 @@ std::optional<DeadLetters::Range> DeadLetterForwarder::next_letters(const Turn& 
   if (!turn.is_retry) return source.find_from(dead, source.next);
   const std::uint64_t end = source.head.attempt ? source.head.attempt->number + 1 : source.next;
   while (true) {
-    const std::uint64_t before = source.holds.cursor();
-    if (!source.holds.prepare_retry(budget_)) return std::nullopt;
+    const std::uint64_t before = source.retry_points.cursor();
+    if (!source.retry_points.prepare_retry(budget_)) return std::nullopt;
     // The cursor has moved back. Start new batches, because numbers must ascend within a batch.
-    if (source.holds.cursor() < before) sender_.flush();
-    auto range = source.find_from(dead, source.holds.cursor());
+    if (source.retry_points.cursor() < before) sender_.flush();
+    auto range = source.find_from(dead, source.retry_points.cursor());
     if (range && range->first_number < end) return range;
-    source.holds.release();
+    source.retry_points.release();
   }
 }
 
@@ -331,23 +332,23 @@ std::optional<DeadLetterTarget> DeadLetterForwarder::recipient(const Turn& turn,
                                                                const DeadLetterTarget& target,
                                                                std::uint64_t number) {
   DeadLetterSource& source = *turn.source;
-  const auto is_held = [&](const auto& at) {
-    return source.holds.blocks({at.shard}, number, turn.is_retry) ||
-           source.holds.blocks({at.shard, at.queue}, number, turn.is_retry);
+  const auto is_blocked = [&](const auto& at) {
+    return source.retry_points.blocks({at.shard}, number, turn.is_retry) ||
+           source.retry_points.blocks({at.shard, at.queue}, number, turn.is_retry);
   };
   DeadLetterTarget chosen{target.queue, target.shard, target.delayed, target.partition_of};
   for (const DeadLetterTarget::Former& former : target.former) {
     if (former.replaced_by < source.first_unseen_id) continue;
-    if (is_held(former)) return std::nullopt;
+    if (is_blocked(former)) return std::nullopt;
     const auto refused = source.refused_from.find(former.queue);
     if (refused != source.refused_from.end() && number >= refused->second) continue;
     chosen.queue = former.queue;
     chosen.shard = former.shard;
     break;
   }
-  if (is_held(chosen)) return std::nullopt;
+  if (is_blocked(chosen)) return std::nullopt;
   if (sender_.available(chosen.shard)) return chosen;
-  source.holds.hold({chosen.shard}, number, HoldCause::kUnavailable, clock_.now);
+  source.retry_points.defer({chosen.shard}, number, RetryCause::kUnavailable, clock_.now);
   return std::nullopt;
 }
 
@@ -365,9 +366,10 @@ void DeadLetterForwarder::drop_unroutable(const Turn& turn, const DeadLetters::R
     queues_.tracer().on_discarded(turn.lane, {range.sequences.first, range.sequences.first}, reason,
                                   clock_.wall_ms);
     remove(turn.lane, source, range.first_number, Sequence{range.sequences.first});
-  } else if (!source.holds.blocks(DeadLetterHolds::kNowhere, range.first_number, turn.is_retry)) {
-    source.holds.hold(DeadLetterHolds::kNowhere, range.first_number, HoldCause::kUnroutable,
-                      clock_.now);
+  } else if (!source.retry_points.blocks(RetryPoints::kNowhere, range.first_number,
+                                         turn.is_retry)) {
+    source.retry_points.defer(RetryPoints::kNowhere, range.first_number, RetryCause::kUnroutable,
+                              clock_.now);
   }
 }
 
@@ -405,7 +407,7 @@ void DeadLetterForwarder::on_refused(std::uint64_t batch_id, const std::string& 
   const auto batch = sender_.take(batch_id);
   if (!batch) return;
   sender_.on_refused(batch->target.shard, reason);
-  on_failed(*batch, HoldCause::kUnavailable);
+  on_failed(*batch, RetryCause::kUnavailable);
 }
 
 void DeadLetterForwarder::on_full(const v1::ShardConfirm& confirm) {
@@ -427,27 +429,28 @@ void DeadLetterForwarder::on_full(const v1::ShardConfirm& confirm) {
         batch->source->refused_from.try_emplace(batch->target.queue, UINT64_MAX).first->second;
     from = std::min(from, batch->letters.front()->number);
   }
-  on_failed(*batch, HoldCause::kFull);
+  on_failed(*batch, RetryCause::kFull);
 }
 
 void DeadLetterForwarder::on_lost(std::uint64_t batch_id) {
   const auto batch = sender_.take(batch_id);
   if (!batch) return;
   sender_.on_lost(batch->target.shard);
-  on_failed(*batch, HoldCause::kUnavailable);
+  on_failed(*batch, RetryCause::kUnavailable);
 }
 
-void DeadLetterForwarder::on_failed(const DeadLetterSender::Batch& batch, HoldCause cause) {
+void DeadLetterForwarder::on_failed(const DeadLetterSender::Batch& batch, RetryCause cause) {
   // Do not call end_part(). The attempts then never finish, so their dead letters stay in the
   // source queue for the retry.
   DeadLetterSource& source = *batch.source;
-  const std::size_t max_holds = std::max(kMinHoldsPerSource, kMaxHolds / (sources_.size() + 1));
-  DeadLetterHolds::Destination destination{batch.target.shard, batch.target.queue};
-  if (cause != HoldCause::kFull ||
-      (source.holds.size() >= max_holds && !source.holds.contains(destination))) {
+  const std::size_t max_points =
+      std::max(kMinRetryPointsPerSource, kMaxRetryPoints / (sources_.size() + 1));
+  RetryPoints::Destination destination{batch.target.shard, batch.target.queue};
+  if (cause != RetryCause::kFull ||
+      (source.retry_points.size() >= max_points && !source.retry_points.contains(destination))) {
     destination.queue = QueueId{0};
   }
-  source.holds.hold(destination, batch.letters.front()->number, cause, clock_.now);
+  source.retry_points.defer(destination, batch.letters.front()->number, cause, clock_.now);
   source.retry.window = DeadLetterScan::kMinWindow;
   wake(batch.source);
 }
@@ -470,7 +473,7 @@ void DeadLetterForwarder::load(const Turn& turn, const DeadLetters::Range& range
     if (read) {
       reader.finish_load(memory_.tracked(*read));
       // Run this source next, so that it frees the loaded messages before other sources load more.
-      if (!std::exchange(source->in_line, true)) source->tenant->line.push_front(source);
+      if (!std::exchange(source->is_queued, true)) source->tenant->run_queue.push_front(source);
     } else {
       reader.fail_load(clock_.now + kMaxForwardBackoff);
       log_.error("queue_read_failed", {{"queue_id", source->lane}, {"reason", read.status()}});

@@ -59,7 +59,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
   void end_iteration();
   /// Returns true if end_iteration() can make progress without waiting.
   bool has_pending_work() const {
-    return transport_ != nullptr && (!line_.empty() || !queues_.dead().empty());
+    return transport_ != nullptr && (!run_queue_.empty() || !queues_.dead().empty());
   }
 
   void on_stored(std::uint64_t batch_id) override;
@@ -121,7 +121,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
   /// Counts one part of `attempt` as finished. Removes the dead letter once all targets have it.
   void end_part(Lane& lane, DeadLetterSource& source, DeadLetterAttempt& attempt);
   void remove(Lane& lane, DeadLetterSource& source, std::uint64_t number, Sequence sequence);
-  void on_failed(const DeadLetterSender::Batch& batch, DeadLetterHolds::Cause cause);
+  void on_failed(const DeadLetterSender::Batch& batch, RetryPoints::Cause cause);
   void load(const Turn& turn, const DeadLetters::Range& range);
   void discard_unreadable(const Turn& turn, const DeadLetters::Range& range);
 
@@ -136,7 +136,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
   DeadLetterTransport* transport_ = nullptr;
   std::map<QueueId, SourcePtr> sources_;
   std::map<std::string, TenantPtr> tenants_;
-  std::deque<TenantPtr> line_;  // the run queue of virtual hosts
+  std::deque<TenantPtr> run_queue_;
   Rewritten rewritten_;
 };
 

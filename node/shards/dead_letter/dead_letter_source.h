@@ -9,8 +9,8 @@
 
 #include "common/base/range_set.h"
 #include "common/routing/compiled_exchanges.h"
-#include "node/shards/dead_letter/dead_letter_holds.h"
 #include "node/shards/dead_letter/dead_letter_reader.h"
+#include "node/shards/dead_letter/retry_points.h"
 
 namespace segue::node {
 
@@ -18,8 +18,8 @@ struct DeadLetterSource;
 
 /// The forwarding state of one virtual host. Virtual hosts share the forwarder's time equally.
 struct DeadLetterTenant {
-  std::deque<std::weak_ptr<DeadLetterSource>> line;  // the run queue of sources
-  bool in_line = false;  // true if the tenant is in the forwarder's run queue
+  std::deque<std::weak_ptr<DeadLetterSource>> run_queue;
+  bool is_queued = false;  // true if the tenant is in the forwarder's run queue
   std::uint32_t sources = 0;
   std::uint32_t reads = 0;          // disk reads in progress
   std::uint64_t bytes = 0;          // the size of the unconfirmed dead letters
@@ -41,7 +41,8 @@ struct DeadLetterAttempt {
   Sequence sequence;
   /// The number of unconfirmed copies, plus one until the last copy has been sent.
   std::uint32_t open = 1;
-  /// False if a target was skipped. That target has a hold, which causes another attempt later.
+  /// False if a target was skipped. That target has a retry point, which causes another attempt
+  /// later.
   bool complete = true;
   bool forms_cycle = false;  // true if a target was left out to break a cycle
   bool multiplies = false;   // see v1::ShardPublish
@@ -62,8 +63,8 @@ struct DeadLetterScan {
 };
 
 /// The forwarding state of one lane's dead letters. The `head` scan visits each dead letter once,
-/// and sends it to the targets that can take it now. `holds` records the targets that were skipped
-/// or refused it, and the `retry` scan resends to them. Reactor thread only.
+/// and sends it to the targets that can take it now. `retry_points` records the targets that were
+/// skipped or refused it, and the `retry` scan resends to them. Reactor thread only.
 struct DeadLetterSource {
   /// The unanswered batches to one target queue.
   struct Unanswered {
@@ -89,7 +90,7 @@ struct DeadLetterSource {
   std::uint64_t next = 0;           // the next dead-letter number for `head`
   DeadLetterScan head;
   DeadLetterScan retry;
-  DeadLetterHolds holds;
+  RetryPoints retry_points;
   RangeSet done;  // the forwarded or dropped numbers from `settled_below` on
   std::map<QueueId, Unanswered> unanswered;
   /// The catalog's next queue id when forwarding began, or 0 if that is unknown. Partitions that a
@@ -98,7 +99,7 @@ struct DeadLetterSource {
   /// The first dead letter that each sealed partition has refused. That dead letter and all later
   /// ones go to the partition's successor.
   std::map<QueueId, std::uint64_t> refused_from;
-  bool in_line = false;
+  bool is_queued = false;
   bool retry_went_first = false;
   bool closed = false;  // true if the results of its batches must be ignored
 };

@@ -16,16 +16,16 @@ void AwaitedRouters::on_router_up(PeerId peer, const std::string& router) {
 
 void AwaitedRouters::on_router_lost(PeerId peer, LinkEnding ending) {
   connected_.erase(peer);
-  held_.erase(peer);
+  deferred_.erase(peer);
   for (auto& [shard, wait] : shards_) wait.pending.erase(peer);
   // A silent router has had its time already.
   if (ending == LinkEnding::kSilence || ending == LinkEnding::kLeft) return;
   connections_due_ = std::max(connections_due_, clock_.now + kReconnect);
 }
 
-void AwaitedRouters::on_router_held(PeerId peer, bool held) {
-  held_.erase(peer);
-  if (held && connected_.contains(peer)) held_.insert(peer);
+void AwaitedRouters::on_router_deferred(PeerId peer, bool deferred) {
+  deferred_.erase(peer);
+  if (deferred && connected_.contains(peer)) deferred_.insert(peer);
 }
 
 void AwaitedRouters::extend_waits(PeerId peer) {
@@ -68,7 +68,7 @@ void AwaitedRouters::on_restored(PeerId peer, const std::function<bool(ShardId)>
 
 bool AwaitedRouters::end_waits() {
   if (connected_.empty()) return false;
-  for (const PeerId peer : held_) extend_waits(peer);
+  for (const PeerId peer : deferred_) extend_waits(peer);
   const auto is_due = [this](const auto& entry) { return clock_.now >= entry.second.until; };
   const auto is_over = [&](const auto& entry) {
     return is_due(entry) || (entry.second.pending.empty() && !expects_connection());

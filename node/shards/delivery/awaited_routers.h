@@ -21,7 +21,7 @@ namespace segue::node {
 /// A shard that starts without its previous leader's consumers waits for all routers. If the node
 /// knows which consumers were removed, only their queues wait, and only for their router. No wait
 /// ends while no router is connected, because the node itself is then cut off. Neither does a wait
-/// for a router whose frames the node holds back. Reactor thread only.
+/// for a router whose frames the node defers. Reactor thread only.
 class AwaitedRouters {
  public:
   /// The longest wait of a shard, and the time that all routers get after the node was cut off.
@@ -38,8 +38,8 @@ class AwaitedRouters {
   void expect_routers(std::size_t routers) { routers_ = routers; }
   void on_router_up(PeerId peer, const std::string& router);
   void on_router_lost(PeerId peer, LinkEnding ending);
-  /// See PeerHandler::on_peer_held(). Ignores peers that are not routers.
-  void on_router_held(PeerId peer, bool held);
+  /// See PeerHandler::on_peer_deferred(). Ignores peers that are not routers.
+  void on_router_deferred(PeerId peer, bool deferred);
 
   /// Makes the shard wait for all routers.
   void await_all(ShardId shard);
@@ -79,7 +79,7 @@ class AwaitedRouters {
   std::size_t routers_;
   const LoopTime& clock_;
   std::map<PeerId, std::string> connected_;  // router ids
-  std::set<PeerId> held_;                    // a subset of `connected_`
+  std::set<PeerId> deferred_;                // a subset of `connected_`
   TimePoint connections_due_{};
   std::map<ShardId, ShardWait> shards_;
   std::map<std::pair<QueueId, std::string>, Reservation> reservations_;  // by queue and router

@@ -17,7 +17,7 @@ std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Queu
     consumer->save(moved);
     *moved.mutable_kept_keys() = queues_.kept_keys().keys_of(*consumer);
     queues_.kept_keys().remove(*consumer, moved.kept_keys());
-    const Queue* queue = consumer->in_line_of();
+    const Queue* queue = consumer->candidate_of();
     moved.set_role_undecided(queue != nullptr && !queue->readers->is_decided);
   }
   for (Queue* queue : queues) {
@@ -57,13 +57,13 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
     consumer.restore(moved);
     added.emplace_back(&consumer, &moved);
     // The active consumer comes first, so the others cannot take its role.
-    if (consumer.in_line_of() != nullptr && !moved.handed_over() && !moved.role_undecided())
+    if (consumer.candidate_of() != nullptr && !moved.handed_over() && !moved.role_undecided())
       queue->readers->is_decided = true;
     restore_unacked(consumer, moved, restored);
     if (moved.for_gets() || !moved.stopped()) continue;
     queue->readers->remove(consumer);
-    if (moved.handed_over() && consumer.in_line_of() != nullptr)
-      queue->readers->leave_line(consumer);
+    if (moved.handed_over() && consumer.candidate_of() != nullptr)
+      queue->readers->remove_candidate(consumer);
     consumer.stop();
     queue->drop_readers_if_unused();
   }

@@ -56,7 +56,7 @@ Step Delivery::serve(Queue& queue) {
     paused_.insert(queue.messages.id());
     more = false;
   }
-  const std::uint64_t allowance = queue.withholds_deliveries() ? 0 : rates_.allowance(queue);
+  const std::uint64_t allowance = queue.defers_deliveries() ? 0 : rates_.allowance(queue);
   queue_limit_ = std::min(allowance, kQueueMessages);
   more = more && queue.readers;
   if (more) {
@@ -168,7 +168,7 @@ void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run
   LaneMessages& messages = lane.messages;
   const std::uint64_t number = consumer.next_number();
   add_to_frames(messages, consumer, run);
-  if (!consumer.may_withhold()) queues_.activity().count_delivered(lane, run, clock_.now);
+  if (!consumer.may_return_unsent()) queues_.activity().count_delivered(lane, run, clock_.now);
   queues_.tracer().on_delivered(lane, run, consumer.session(), clock_.wall_ms);
   rates_.charge(*lane.parent, run.count, consumer.peer());
   messages.take(run);
@@ -228,7 +228,7 @@ Delivery::Open& Delivery::frame_of(Consumer& consumer) {
 void Delivery::send_frame(Open& open, bool continues) {
   const Consumer& consumer = *open.consumer;
   DeliveryFrame::Built built = open.frame.take(consumer);
-  if (consumer.may_withhold()) {
+  if (consumer.may_return_unsent()) {
     const bool is_blocked = !consumer.has_credit() && consumer.queue()->ready() > 0;
     built.delivery.set_has_backlog(continues || is_blocked);
   }
@@ -247,7 +247,7 @@ void Delivery::send_frames() {
 bool Delivery::serve_groups(Queue& queue, const Queue::Turn& turn) {
   MessageGroups& groups = *turn.lane.groups;
   const auto has_work = [&](const Consumer* owner) {
-    return owner->in_ring() && groups.has_held_for(*owner);
+    return owner->in_ring() && groups.has_deferred_for(*owner);
   };
   const std::vector<Consumer*> owners = groups.take_runnable();
   bool advanced = false;

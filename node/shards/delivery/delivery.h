@@ -73,7 +73,7 @@ class Delivery {
   /// Prepares the lane's next deliveries.
   void look_ahead(Lane& lane, bool has_delivered);
   bool has_room() const;
-  /// Withholds deliveries until its next settle if the consumer has too many unacknowledged ranges.
+  /// Defers deliveries until its next settle if the consumer has too many unacknowledged ranges.
   bool pause_if_scattered(Queue& queue, Consumer& consumer);
   void suspend(Queue& queue, Consumer& consumer);
   /// Handles a consumer that has not admitted the next message. Returns false if it keeps its turn,

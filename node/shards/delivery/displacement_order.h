@@ -11,25 +11,28 @@ namespace segue::node {
 
 /// Knows which of a queue's displacing consumers is the newest (docs/decisions/0090).
 ///
-/// Each such consumer has a stamp, which its router repeats as Subscribe.subscribed_ms whenever it
-/// resubscribes. The newest stamp outlives its consumer, so that a displaced consumer cannot return
-/// after its successor has left. Reactor thread only.
+/// The node gives each such consumer a subscription time, which its router repeats as
+/// Subscribe.subscribed_ms whenever it resubscribes. The newest time is kept after its consumer has
+/// left, so that a displaced consumer cannot return then. Reactor thread only.
 class DisplacementOrder {
  public:
-  /// Returns true if the consumer that returns with `stamp` is not the newest.
-  bool is_outdated(ShardId shard, QueueId queue, std::int64_t stamp) const {
+  /// Returns true if a consumer that resubscribes with `time_ms` has been displaced.
+  bool is_outdated(ShardId shard, QueueId queue, std::int64_t time_ms) const {
     const auto found = newest_.find({shard, queue});
-    if (stamp <= 0 || found == newest_.end()) return false;
-    // A higher stamp than one issued here stems from an earlier leader with a faster clock.
-    return found->second.is_local ? stamp != found->second.stamp : stamp < found->second.stamp;
+    if (time_ms <= 0 || found == newest_.end()) return false;
+    const Newest& newest = found->second;
+    // A consumer that first subscribed at this leader is newer than all consumers of earlier
+    // leaders. Their times can still be higher, if those leaders had faster clocks.
+    return newest.is_local ? time_ms != newest.time_ms : time_ms < newest.time_ms;
   }
-  /// Records a consumer as the newest, and returns its stamp. `stamp` is 0 for a new consumer.
-  std::int64_t record(ShardId shard, QueueId queue, std::int64_t stamp, std::int64_t now_ms) {
+  /// Records a consumer as the newest, and returns its subscription time. `time_ms` is 0 for a new
+  /// consumer.
+  std::int64_t record(ShardId shard, QueueId queue, std::int64_t time_ms, std::int64_t now_ms) {
     Newest& newest = newest_[{shard, queue}];
-    if (stamp <= 0) newest = {std::max(newest.stamp + 1, now_ms), true};
+    if (time_ms <= 0) newest = {std::max(newest.time_ms + 1, now_ms), true};
     // The limit keeps the addition above from overflowing.
-    newest.stamp = std::max(newest.stamp, std::min(stamp, INT64_MAX / 2));
-    return newest.stamp;
+    newest.time_ms = std::max(newest.time_ms, std::min(time_ms, INT64_MAX / 2));
+    return newest.time_ms;
   }
   void forget(ShardId shard, QueueId queue) { newest_.erase({shard, queue}); }
   /// Forgets a shard that stops serving, because its next leader may admit newer consumers.
@@ -40,7 +43,7 @@ class DisplacementOrder {
 
  private:
   struct Newest {
-    std::int64_t stamp = 0;
+    std::int64_t time_ms = 0;
     bool is_local = false;  // issued by this node since the shard began to serve
   };
   std::map<std::pair<ShardId, QueueId>, Newest> newest_;

@@ -84,7 +84,7 @@ GroupReader::Next GroupReader::next(Lane& lane, Consumer& consumer, std::uint32_
     }
     truncate_to_recipient(lane, found, consumer, mode);
     lane.messages.skip(run);
-    for (std::uint32_t i = 0; i < run.count; ++i) groups.hold(keys_[i], run.first.next(i));
+    for (std::uint32_t i = 0; i < run.count; ++i) groups.defer(keys_[i], run.first.next(i));
     // This Get request could not take these messages. Schedule a delivery, so that the queue's
     // consumers can receive them.
     if (mode == Mode::kGet) shard.settler.wake(lane);

@@ -97,7 +97,7 @@ void QueueGets::on_tick() {
 }
 
 LaneMessages::Next QueueGets::next(Lane& lane, Consumer& consumer) {
-  if (lane.parent->withholds_deliveries() || rates_.allowance(*lane.parent) == 0) return {};
+  if (lane.parent->defers_deliveries() || rates_.allowance(*lane.parent) == 0) return {};
   return lane.groups ? group_reader_.next_for_get(lane, consumer)
                      : shards_.of(lane).settler.next(lane, 1);
 }

@@ -24,18 +24,17 @@ constexpr std::size_t kImmediateSettleRanges = 64;
 /// Above this many unfinished ranges, a consumer may queue only two per unsettled delivery: one to
 /// extend it and one to settle it. Repeating requests could otherwise fill the memory.
 constexpr std::size_t kMaxSettleBacklog = 64 << 10;
-/// A requeue holds a named reader's position until the reader has processed a message this far past
-/// those that it had been sent. No reader that is stopping gets so far.
-constexpr std::uint64_t kRequeueHoldOffsets = 1000;
+/// A requeue pins a named reader's position until the reader has processed a message this far past
+/// those that it had been sent. A reader that is stopping does not process that many more.
+constexpr std::uint64_t kRequeuePinOffsets = 1000;
 
-/// Updates the holds on a stream reader's position for the settled deliveries `runs`.
-void update_holds(StreamCursor& cursor, const std::vector<Unacked::Run>& runs,
-                  v1::Outcome outcome) {
+/// Updates the pins on a stream reader's position for the settled deliveries `runs`.
+void update_pins(StreamCursor& cursor, const std::vector<Unacked::Run>& runs, v1::Outcome outcome) {
   if (runs.empty()) return;
   if (outcome == v1::OUTCOME_ACK || outcome == v1::OUTCOME_REJECT) {
-    cursor.holds.on_processed(Sequence{runs.back().sequences().last});
+    cursor.pins.on_processed(Sequence{runs.back().sequences().last});
   } else {
-    cursor.holds.add({runs.front().first, cursor.next.next(kRequeueHoldOffsets)});
+    cursor.pins.add({runs.front().first, cursor.next.next(kRequeuePinOffsets)});
   }
 }
 
@@ -116,7 +115,7 @@ void SettleHandler::store_position(const Consumer& consumer, Work& work) {
   if (consumer.stopped() && stored != cursor.stored) return;
   const auto& unacked = consumer.unacked().by_number();
   cursor.stored = unacked.empty() ? cursor.next : unacked.begin()->second.first;
-  if (const auto hold = cursor.holds.combined()) cursor.stored = std::min(cursor.stored, hold->at);
+  if (const auto pin = cursor.pins.combined()) cursor.stored = std::min(cursor.stored, pin->at);
   work.shard = &shards_.of(*stream);
   work.shard->leader.store_position(*stream, cursor.terms.reader(), cursor.stored);
 }
@@ -142,7 +141,7 @@ Step SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& bud
   if (numbers.first > work.delivered) return refuse("unknown or already settled");
   const NumberRange known{numbers.first, std::min(numbers.last, work.delivered)};
   if (tags.outcome == v1::OUTCOME_RELEASE && tags.unseen)
-    subscriptions_.on_withheld(consumer, known);
+    subscriptions_.on_returned_unsent(consumer, known);
   subscriptions_.on_received(consumer, known.last);
   const bool extends = tags.outcome == v1::OUTCOME_EXTEND;
   if (extends) {
@@ -168,7 +167,7 @@ void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, st
   std::vector<Unacked::Run> runs;
   const std::size_t ranges_before = consumer.unacked().ranges();
   work.settled += subscriptions_.take(consumer, numbers, budget, runs);
-  if (consumer.stream() != nullptr) update_holds(*consumer.stream(), runs, tags.outcome);
+  if (consumer.stream() != nullptr) update_pins(*consumer.stream(), runs, tags.outcome);
   settle_runs(runs, work);
   consumer.trim_ack_deadlines();
 

@@ -148,7 +148,7 @@ v1::DeliveryState ShardGate::stop(ShardId shard, const std::vector<Queue*>& queu
     router.set_link_id(origin_of({shard, peer}));
     close({shard, peer}, 0);
   }
-  for (const auto& [peer, command] : subscriptions_.extract_held(shard)) {
+  for (const auto& [peer, command] : subscriptions_.extract_deferred(shard)) {
     closed_[{shard, peer}] = 0;
     return_command(peer, command);
   }

@@ -42,12 +42,12 @@ StreamCursor open_cursor(const Queue& stream, const v1::StreamTerms& terms) {
   StreamCursor cursor =
       terms.resumes() ? cursor_at_start(stream, terms) : StreamCursor{terms, stored->second};
   cursor.stored = stored->second;
-  if (terms.hold().first() != 0) {
-    cursor.holds.add({Sequence{terms.hold().first()}, Sequence{terms.hold().last()}});
-  } else if (!terms.has_hold() && cursor.stored < cursor.next) {
+  if (terms.pin().first() != 0) {
+    cursor.pins.add({Sequence{terms.pin().first()}, Sequence{terms.pin().last()}});
+  } else if (!terms.has_pin() && cursor.stored < cursor.next) {
     // The reader may still have unprocessed deliveries from before a failure, which this node does
     // not know. It is past them once it processes a new one.
-    cursor.holds.add({cursor.stored, cursor.next});
+    cursor.pins.add({cursor.stored, cursor.next});
   }
   return cursor;
 }

@@ -96,8 +96,8 @@ CreditClaim& Subscriptions::claim_for_gets(Consumer& consumer, const Queue& queu
 }
 
 void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) {
-  if (held_.handle_command(peer, command)) return;
-  if (must_wait(command)) return held_.add(peer, command);
+  if (deferred_.handle_command(peer, command)) return;
+  if (must_wait(command)) return deferred_.add(peer, command);
   handle_command(peer, command);
 }
 
@@ -125,11 +125,11 @@ void Subscriptions::end_waits() {
     queues_.wake(*queue);
   }
   const auto may_proceed = [this](PeerId, const auto& subscribe) { return !must_wait(subscribe); };
-  for (const auto& [peer, command] : held_.take(may_proceed)) handle_command(peer, command);
+  for (const auto& [peer, command] : deferred_.take(may_proceed)) handle_command(peer, command);
 }
 
-HeldSubscriptions::Commands Subscriptions::extract_held(ShardId shard) {
-  return held_.take([shard](PeerId, const v1::ConsumerCommand& subscribe) {
+DeferredSubscriptions::Commands Subscriptions::extract_deferred(ShardId shard) {
+  return deferred_.take([shard](PeerId, const v1::ConsumerCommand& subscribe) {
     return subscribe.has_shard() && subscribe.shard() == shard.value;
   });
 }
@@ -149,7 +149,7 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
       consumer->set_prefetch(command.set_prefetch().prefetch_count(),
                              command.set_prefetch().prefetch_bytes(),
                              command.set_prefetch().paused());
-      if (command.set_prefetch().may_withhold()) consumer->allow_withholding();
+      if (command.set_prefetch().may_return_unsent()) consumer->allow_unsent_returns();
       return after_change(*consumer);
     case v1::ConsumerCommand::kReceived:
       on_received(*consumer, command.received());
@@ -201,7 +201,7 @@ std::string_view Subscriptions::position_shortage(const Queue& stream) const {
   if (stream.positions->size() >= kMaxNamedReaders) return "that is the limit of one stream";
   if (vhost.is_full(clock_.now)) return "its virtual host is full (free space, or raise max_bytes)";
   if (vhost.position_bytes < kGuaranteedPositionBytes) return {};
-  // A virtual host may hold only as much as all of them together leave free.
+  // A virtual host may use only as much as is still free, so that it cannot lock others out.
   const bool has_share =
       vhost.position_bytes + queues_.totals().position_bytes < memory_.shares().position_bytes();
   if (has_share && !memory_.metadata_high()) return {};
@@ -271,7 +271,7 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
     shards_.of(*queue).leader.store_position(*queue, reader, consumer.stream()->stored);
   }
   if (queue->auto_delete) shards_.of(*queue).leader.note_consumer(*queue);
-  if (consumer.in_line_of() != nullptr) {
+  if (consumer.candidate_of() != nullptr) {
     offer_active(*queue);
   } else {
     queue->readers->ring.offer(consumer);
@@ -322,10 +322,10 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
   QueueReaders& readers = queues_.make_readers(queue);
   readers.add(*consumer);
   if (terms.displace()) {
-    consumer->set_stamp(displacements_.record(consumer->shard(), consumer->queue_id(),
-                                              terms.subscribed_ms(), clock_.wall_ms));
+    consumer->set_subscribed_ms(displacements_.record(consumer->shard(), consumer->queue_id(),
+                                                      terms.subscribed_ms(), clock_.wall_ms));
   } else if (queue.settings.single_active_consumer) {
-    readers.join_line(*consumer, terms, clock_.wall_ms);
+    readers.add_candidate(*consumer, terms, clock_.wall_ms);
   }
   return *consumer;
 }
@@ -355,7 +355,7 @@ void Subscriptions::on_credit(Consumer& consumer) {
 void Subscriptions::offer_active(Queue& queue) {
   QueueReaders& readers = *queue.readers;
   if (readers.active == nullptr) return;
-  Consumer* const first = readers.line.begin()->second;
+  Consumer* const first = readers.candidates.begin()->second;
   if (queue.settings.preempts_by_priority && readers.active->priority() < first->priority()) {
     readers.ring.withdraw(*readers.active);
     readers.active->end_wait();
@@ -377,7 +377,7 @@ void Subscriptions::offer_active(Queue& queue) {
 
 void Subscriptions::after_change(Consumer& consumer) {
   if (Queue* queue = consumer.queue()) {
-    if (consumer.in_line_of() != nullptr) return offer_active(*queue);
+    if (consumer.candidate_of() != nullptr) return offer_active(*queue);
     offer(*queue, consumer);
   } else if (consumer.stopped() && !consumer.queue_gone() && !holds_messages(consumer)) {
     forget(consumer);
@@ -386,7 +386,7 @@ void Subscriptions::after_change(Consumer& consumer) {
 
 void Subscriptions::forget(Consumer& consumer) {
   release_keys(consumer, queues_.kept_keys().keys_of(consumer));
-  leave_line(consumer);
+  remove_candidate(consumer);
   const auto peer = peers_.find(consumer.peer());
   if (peer == peers_.end()) return;
   const auto found = peer->second.consumers.find(consumer.number());
@@ -415,13 +415,13 @@ void Subscriptions::count_deliveries(Consumer& consumer, std::uint64_t number) {
   }
 }
 
-void Subscriptions::on_withheld(Consumer& consumer, NumberRange numbers) {
+void Subscriptions::on_returned_unsent(Consumer& consumer, NumberRange numbers) {
   count_deliveries(consumer, numbers.first - 1);
   consumer.take_uncounted(numbers.last);
 }
 
 void Subscriptions::on_received(Consumer& consumer, std::uint64_t number) {
-  if (consumer.may_withhold()) count_deliveries(consumer, number);
+  if (consumer.may_return_unsent()) count_deliveries(consumer, number);
   const std::uint64_t first = consumer.last_received() + 1;
   consumer.received(number);
   // Get has no receipts, so settling one message says nothing about when the others arrived.
@@ -512,10 +512,10 @@ void Subscriptions::leave_queue(Consumer& consumer, bool interrupted) {
   queue->drop_readers_if_unused();
 }
 
-void Subscriptions::leave_line(Consumer& consumer) {
-  Queue* queue = consumer.in_line_of();
+void Subscriptions::remove_candidate(Consumer& consumer) {
+  Queue* queue = consumer.candidate_of();
   if (queue == nullptr) return;
-  queue->readers->leave_line(consumer);
+  queue->readers->remove_candidate(consumer);
   offer_active(*queue);
   queue->drop_readers_if_unused();
 }
@@ -524,20 +524,20 @@ void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms
   const std::shared_ptr<Consumer> kept = consumer.shared_from_this();
   leave_queue(consumer, terms.interrupted());
   consumer.stop();
-  if (terms.has_withheld_after()) count_deliveries(consumer, terms.withheld_after());
+  if (terms.has_unsent_after()) count_deliveries(consumer, terms.unsent_after());
   if (terms.requeue()) {
     const std::uint64_t last_counted =
         std::min(consumer.last_possibly_seen(),
                  terms.has_counted_through() ? terms.counted_through() : UINT64_MAX);
     requeue_all(consumer, terms.interrupted() ? 0 : last_counted,
-                terms.has_withheld_after() ? terms.withheld_after() : UINT64_MAX);
+                terms.has_unsent_after() ? terms.unsent_after() : UINT64_MAX);
   }
-  if (terms.hand_over()) leave_line(consumer);
+  if (terms.hand_over()) remove_candidate(consumer);
   if (terms.requeue() || !holds_messages(consumer)) forget(consumer);
 }
 
 void Subscriptions::on_peer_lost(PeerId peer) {
-  held_.on_peer_lost(peer);
+  deferred_.on_peer_lost(peer);
   interrupt(peer, std::nullopt, "");
   peers_.erase(peer);
   credit_.on_peer_lost(peer);
@@ -571,7 +571,7 @@ void Subscriptions::interrupt(PeerId peer, std::optional<ShardId> shard,
 
 void Subscriptions::interrupt(Consumer& consumer) {
   leave_queue(consumer, true);
-  leave_line(consumer);
+  remove_candidate(consumer);
   // A failure inside the broker must not use up a message's delivery limit.
   requeue_all(consumer, 0);
   forget(consumer);
@@ -613,9 +613,9 @@ std::vector<std::shared_ptr<Consumer>> Subscriptions::extract(ShardId shard) {
     }
   }
   const auto precedence = [](const std::shared_ptr<Consumer>& consumer) {
-    const Queue* queue = consumer->in_line_of();
+    const Queue* queue = consumer->candidate_of();
     const bool active = queue != nullptr && queue->readers->active == consumer.get();
-    return active ? 0 : consumer->line_position();
+    return active ? 0 : consumer->candidate_position();
   };
   std::ranges::stable_sort(all, {}, precedence);
   return all;
@@ -624,7 +624,7 @@ std::vector<std::shared_ptr<Consumer>> Subscriptions::extract(ShardId shard) {
 void Subscriptions::end_consumers_of(Queue& queue) {
   displacements_.forget(queue.messages.shard(), queue.messages.id());
   if (!queue.readers) return;
-  queue.readers->end_line();
+  queue.readers->clear_candidates();
   for (const auto& [key, consumer] : queue.readers->consumers) {
     Peer& peer = peer_of(key.first);
     release_keys(*consumer, queues_.kept_keys().keys_of(*consumer));

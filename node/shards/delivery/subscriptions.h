@@ -22,9 +22,9 @@
 #include "node/queues/consumer/consumer.h"
 #include "node/queues/queue_table.h"
 #include "node/shards/delivery/awaited_routers.h"
+#include "node/shards/delivery/deferred_subscriptions.h"
 #include "node/shards/delivery/delivery_rates.h"
 #include "node/shards/delivery/displacement_order.h"
-#include "node/shards/delivery/held_subscriptions.h"
 #include "node/shards/retention/auto_delete.h"
 #include "node/shards/retention/unused_queues.h"
 #include "node/shards/shard_table.h"
@@ -79,7 +79,7 @@ class Subscriptions {
   /// Gives up the shard's consumers, in their order of precedence as single active consumers. The
   /// caller must remove them from their queues.
   std::vector<std::shared_ptr<Consumer>> extract(ShardId shard);
-  HeldSubscriptions::Commands extract_held(ShardId shard);
+  DeferredSubscriptions::Commands extract_deferred(ShardId shard);
   /// Subscribes a consumer without any checks, reply or delivery. Requires an unused `number`.
   Consumer& add(PeerId peer, std::uint64_t number, Queue& queue, const v1::Subscribe& terms);
 
@@ -100,7 +100,7 @@ class Subscriptions {
   /// acknowledgement timeout.
   void on_received(Consumer& consumer, std::uint64_t number);
   /// Keeps the deliveries `numbers`, which the router returns unseen, out of the statistics.
-  void on_withheld(Consumer& consumer, NumberRange numbers);
+  void on_returned_unsent(Consumer& consumer, NumberRange numbers);
   /// Restarts the timeouts of the queue's unsettled deliveries after x-consumer-timeout has
   /// changed.
   void retime(const Queue& queue) { retimed_.insert(queue.messages.id()); }
@@ -185,12 +185,12 @@ class Subscriptions {
   void leave_queue(Consumer& consumer, bool interrupted);
   /// Removes the consumer from the single-active-consumer list, promoting the next one if it was
   /// active.
-  void leave_line(Consumer& consumer);
+  void remove_candidate(Consumer& consumer);
   /// Adds the consumer to its queue's round-robin if it has credit, and otherwise removes it.
   void offer(Queue& queue, Consumer& consumer);
   /// Offers the single active consumer. If a consumer of higher priority is to replace it,
-  /// withholds deliveries until it has settled the earlier ones, and then replaces it. Gives the
-  /// role to nobody while its former holder may return.
+  /// defers deliveries until it has settled the earlier ones, and then replaces it. Gives the
+  /// role to nobody while the formerly active consumer may return.
   void offer_active(Queue& queue);
   /// Requeues the consumer's unsettled deliveries in `numbers` at their original positions. Logs a
   /// warning if `timed_out` is set. Ranges after `last_counted` keep their delivery counts, and
@@ -236,7 +236,7 @@ class Subscriptions {
   /// Keeps consumers with unfinished tasks alive, even after their peer disconnects.
   std::unordered_map<const Consumer*, std::shared_ptr<Consumer>> busy_consumers_;
   AwaitedRouters awaited_;
-  HeldSubscriptions held_;
+  DeferredSubscriptions deferred_;
   DisplacementOrder displacements_;
   std::set<QueueId> undecided_;  // queues whose active consumer or groups wait for `awaited_`
   std::set<QueueId> exclusively_consumed_;

@@ -37,8 +37,8 @@ void KeyBrowse::on_browse(const BrowsePage& page, const Queue& queue, const v1::
     return refuse(Code::kPreconditionFailed, "a key or pattern may have at most 255 bytes");
   const std::string vhost(queue.messages.totals().vhost);
   std::size_t own = waiting_.size_of(vhost);
-  if (const auto line = blocked_.find({page.peer, vhost}); line != blocked_.end())
-    own += line->second.size();
+  if (const auto pages = blocked_.find({page.peer, vhost}); pages != blocked_.end())
+    own += pages->second.size();
   if (!has_tenant_share(static_cast<std::ptrdiff_t>(own), waiting_.size() + blocked_count_,
                         memory_.shares().waiting_browses()))
     return refuse(Code::kShardUnavailable, "too many requests are waiting; try again");
@@ -85,16 +85,16 @@ bool KeyBrowse::claim_credit(const RequestPtr& request, std::uint64_t bytes) {
 }
 
 void KeyBrowse::on_credit(const Request& request) {
-  const auto line = blocked_.find({request.page.peer, request.vhost});
-  waiting_.push(request.vhost, line->second.extract(request.page.request_id).mapped());
+  const auto pages = blocked_.find({request.page.peer, request.vhost});
+  waiting_.push(request.vhost, pages->second.extract(request.page.request_id).mapped());
   --blocked_count_;
-  if (line->second.empty()) blocked_.erase(line);
+  if (pages->second.empty()) blocked_.erase(pages);
 }
 
 void KeyBrowse::on_peer_lost(PeerId peer) {
-  std::erase_if(blocked_, [&](const auto& line) {
-    if (line.first.first != peer) return false;
-    blocked_count_ -= line.second.size();
+  std::erase_if(blocked_, [&](const auto& pages) {
+    if (pages.first.first != peer) return false;
+    blocked_count_ -= pages.second.size();
     return true;
   });
 }

@@ -12,8 +12,8 @@ constexpr std::size_t kIndexedPerIteration = 4096;
 constexpr std::size_t kIndexReadBytes = 512 << 10;
 constexpr std::size_t kMaxIndexReads = 4;
 // A valid request has at most a queue name and two keys.
-constexpr std::size_t kMaxHeldRequestBytes = 1024;
-constexpr std::size_t kMaxHeldRequests = 16'384;
+constexpr std::size_t kMaxDeferredRequestBytes = 1024;
+constexpr std::size_t kMaxDeferredRequests = 16'384;
 
 }  // namespace
 
@@ -25,17 +25,18 @@ bool LastValueIndexer::must_wait(const v1::QueueRequest& request, Sequence end) 
          queue->messages.window().end() < end;
 }
 
-bool LastValueIndexer::holds(PeerId peer, const v1::QueueRequest& request) {
+bool LastValueIndexer::defer_if_needed(PeerId peer, const v1::QueueRequest& request) {
   if (!needs_index(request) || !must_wait(request, Sequence{UINT64_MAX})) return false;
-  if (held_.size() == kMaxHeldRequests || request.ByteSizeLong() > kMaxHeldRequestBytes)
+  if (deferred_.size() == kMaxDeferredRequests || request.ByteSizeLong() > kMaxDeferredRequestBytes)
     return false;
   const Queue& queue = *queues_.find_queue(QueueId{request.queue_id()});
-  held_.push_back({peer, request, queue.messages.proposed().next_sequence});
+  deferred_.push_back({peer, request, queue.messages.proposed().next_sequence});
   return true;
 }
 
 void LastValueIndexer::on_peer_lost(PeerId peer) {
-  std::erase_if(held_, [peer](const HeldRequest& held) { return held.peer == peer; });
+  std::erase_if(deferred_,
+                [peer](const DeferredRequest& deferred) { return deferred.peer == peer; });
 }
 
 void LastValueIndexer::on_tick() {
@@ -49,7 +50,7 @@ bool LastValueIndexer::has_pending_work() const {
   return !queues_.index_work().empty() && reads_ < kMaxIndexReads;
 }
 
-std::vector<LastValueIndexer::HeldRequest> LastValueIndexer::end_iteration() {
+std::vector<LastValueIndexer::DeferredRequest> LastValueIndexer::end_iteration() {
   for (std::size_t budget = kIndexedPerIteration; budget > 1 && has_pending_work();) {
     Queue* const queue = queues_.find_queue(queues_.index_work().front());
     queues_.index_work().pop_front();
@@ -62,9 +63,10 @@ std::vector<LastValueIndexer::HeldRequest> LastValueIndexer::end_iteration() {
       queues_.note_index_work(*queue);
     }
   }
-  std::vector<HeldRequest> released;
-  for (HeldRequest& held : std::exchange(held_, {}))
-    (must_wait(held.request, held.end) ? held_ : released).push_back(std::move(held));
+  std::vector<DeferredRequest> released;
+  for (DeferredRequest& deferred : std::exchange(deferred_, {}))
+    (must_wait(deferred.request, deferred.end) ? deferred_ : released)
+        .push_back(std::move(deferred));
   return released;
 }
 

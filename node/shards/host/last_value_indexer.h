@@ -16,11 +16,11 @@ inline bool needs_index(const v1::QueueRequest& request) {
   return request.has_browse() || request.has_purge() || request.has_remove_message();
 }
 
-/// Rebuilds and prunes the indexes of last-value queues in bounded steps, and holds back the
+/// Rebuilds and prunes the indexes of last-value queues in bounded steps, and defers the
 /// requests that need a complete index (docs/decisions/0089). Reactor thread only.
 class LastValueIndexer {
  public:
-  struct HeldRequest {
+  struct DeferredRequest {
     PeerId peer;
     v1::QueueRequest request;
     Sequence end;  // of the messages that the queue had accepted when the request arrived
@@ -32,12 +32,12 @@ class LastValueIndexer {
       : disk_(disk), damage_(damage), queues_(queues), shards_(shards), clock_(clock), log_(log) {}
 
   /// Returns true if the request must wait. end_iteration() returns it later.
-  bool holds(PeerId peer, const v1::QueueRequest& request);
+  bool defer_if_needed(PeerId peer, const v1::QueueRequest& request);
   void on_peer_lost(PeerId peer);
   /// Repeats the reads that have failed.
   void on_tick();
-  /// Returns the held requests that need not wait any longer, in their original order.
-  std::vector<HeldRequest> end_iteration();
+  /// Returns the deferred requests that need not wait any longer, in their original order.
+  std::vector<DeferredRequest> end_iteration();
   bool has_pending_work() const;
 
  private:
@@ -52,7 +52,7 @@ class LastValueIndexer {
   ShardTable& shards_;
   const LoopTime& clock_;
   Logger& log_;
-  std::vector<HeldRequest> held_;
+  std::vector<DeferredRequest> deferred_;
   std::vector<QueueId> failed_;
   TimePoint next_retry_{};
   std::size_t reads_ = 0;

@@ -22,8 +22,8 @@
 #include "node/shards/delivery/settle_handler.h"
 #include "node/shards/delivery/subscriptions.h"
 #include "node/shards/host/host_statistics.h"
-#include "node/shards/host/key_census.h"
 #include "node/shards/host/key_prefix_scan.h"
+#include "node/shards/host/key_scan.h"
 #include "node/shards/host/last_value_indexer.h"
 #include "node/shards/host/manual_collection.h"
 #include "node/shards/host/queue_browse.h"
@@ -99,13 +99,13 @@ struct DiskBackedParts {
         gets(queues, shards, subscriptions, read_ahead, unused, rates, output, clock),
         key_browse(damage, queues, credit, memory, output, clock),
         browse(damage, queues, key_browse, output, clock),
-        census(disk, damage, queues, shards, subscriptions, clock),
+        key_scan(disk, damage, queues, shards, subscriptions, clock),
         indexer(disk, damage, queues, shards, clock, log),
         key_prefixes(queues, memory.shares(), clock),
         collection(disk, queues, shards, checkpointer),
         requests({"", options.free_disk_limit, options.backup_bytes_per_second,
                   options.backup_directory},
-                 disk, queues, shards, gets, browse, census, collection, unused, tasks, output,
+                 disk, queues, shards, gets, browse, key_scan, collection, unused, tasks, output,
                  clock),
         delivery(queues, shards, subscriptions, output, read_ahead, streams, gets, rates, clock),
         dead_letters({options.dead_letter_batch_bytes}, damage, queues, shards, memory, clock, log),
@@ -138,7 +138,7 @@ struct DiskBackedParts {
   QueueGets gets;
   KeyBrowse key_browse;
   QueueBrowse browse;
-  KeyCensus census;
+  KeyScan key_scan;
   LastValueIndexer indexer;
   KeyPrefixScan key_prefixes;
   ManualCollection collection;
@@ -310,8 +310,8 @@ Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
 
 Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
   Shard& shard = parts_->recovering(record.shard);
-  // The first stamped record is where the shard was converted.
-  ShardLog& log = EntryStamp::read(record.command.view()) ? shard.replica : shard.log();
+  // The shard became replicated at its first record with an EntryHeader.
+  ShardLog& log = EntryHeader::read(record.command.view()) ? shard.replica : shard.log();
   SEGUE_RETURN_IF_ERROR(log.replay(record));
   parts_->open().producers.on_replayed();
   return {};
@@ -368,7 +368,7 @@ void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
         id, parts.clock.now + (awaited_all_keys ? kResizeCatchUpTime : kMaxKeyReportTime));
   }
   // A scan from an earlier leadership may refer to log entries that never committed.
-  if (first_time) parts.open().census.forget(id);
+  if (first_time) parts.open().key_scan.forget(id);
   parts.unused.touch(queue);
   if (queue.settings.consumer_timeout != before.consumer_timeout && queue.unacked() > 0) {
     parts.open().subscriptions.retime(queue);
@@ -435,7 +435,7 @@ std::optional<std::set<std::uint32_t>> MemoryDataCenter::remaining_keys(
     const v1::QueueDefinition& queue, QueueId partition) {
   const Queue* const sealed = parts_->queues.find_queue(partition);
   SEGUE_CHECK(sealed != nullptr && sealed->settings.sealed);
-  const auto* const found = parts_->open().census.keys_of(*sealed, resize_key_source(queue));
+  const auto* const found = parts_->open().key_scan.keys_of(*sealed, resize_key_source(queue));
   if (found == nullptr || parts_->open().subscriptions.awaits_group_owners(*sealed))
     return std::nullopt;
   std::set<std::uint32_t> keys(found->begin(), found->end());
@@ -582,12 +582,12 @@ void MemoryDataCenter::on_settle(PeerId peer, const v1::PeerSettle& settle) {
 void MemoryDataCenter::on_queue_request(PeerId peer, const v1::QueueRequest& request) {
   if (!parts_->open().traffic.admits(peer, request)) return;
   parts_->catch_up(QueueId{request.queue_id()});
-  if (parts_->open().indexer.holds(peer, request)) return;
+  if (parts_->open().indexer.defer_if_needed(peer, request)) return;
   parts_->open().requests.on_request(peer, request);
 }
 
-void MemoryDataCenter::on_peer_held(PeerId peer, bool held) {
-  parts_->open().subscriptions.awaited().on_router_held(peer, held);
+void MemoryDataCenter::on_peer_deferred(PeerId peer, bool deferred) {
+  parts_->open().subscriptions.awaited().on_router_deferred(peer, deferred);
 }
 
 void MemoryDataCenter::on_peer_up(PeerId peer, const PeerIdentity& identity) {
@@ -637,7 +637,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   open.rates.on_tick();
   open.delivery.on_tick();
   open.gets.on_tick();
-  open.census.on_tick();
+  open.key_scan.on_tick();
   open.indexer.on_tick();
   open.key_prefixes.on_tick();
   open.length.on_tick(now);
@@ -689,7 +689,7 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
         now, [&](const Queue& queue) { return open.subscriptions.awaits_group_owners(queue); });
   }
   open.dead_letters.end_iteration();
-  open.census.end_iteration();
+  open.key_scan.end_iteration();
   log_settlements();
   open.spiller.end_iteration();
   open.checkpointer.step();
@@ -708,7 +708,7 @@ bool MemoryDataCenter::has_pending_work() const {
   return drops || !parts_->queues.ready().empty() || open.checkpointer.has_pending_work() ||
          open.credit.has_pending_work() || open.tasks.has_pending_work() ||
          open.delays.has_pending_work() || open.dead_letters.has_pending_work() ||
-         open.census.has_pending_work() || !parts_->queues.discarded_backoffs().empty() ||
+         open.key_scan.has_pending_work() || !parts_->queues.discarded_backoffs().empty() ||
          open.indexer.has_pending_work() || open.key_browse.has_pending_work() ||
          open.roles.has_pending_work() || parts_->next_timer_in() == Duration::zero();
 }

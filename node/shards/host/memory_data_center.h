@@ -113,7 +113,7 @@ class MemoryDataCenter {
   /// Returns the queues that have accepted an exclusive consumer since the previous call.
   std::set<QueueId> take_exclusively_consumed();
   /// Returns the keys that a sealed partition of `queue` still has. These are the keys of
-  /// KeyCensus::keys_of() and the KeptKeys. Returns nullopt if they are unknown or too many.
+  /// KeyScan::keys_of() and the KeptKeys. Returns nullopt if they are unknown or too many.
   std::optional<std::set<std::uint32_t>> remaining_keys(const v1::QueueDefinition& queue,
                                                         QueueId partition);
   /// Applies the virtual host's max_bytes to its queues. Call after adding one, and after a change.
@@ -151,8 +151,8 @@ class MemoryDataCenter {
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
   /// Records who the peer is, so that its consumers can move between nodes.
   void on_peer_up(PeerId peer, const PeerIdentity& identity);
-  /// See PeerHandler::on_peer_held().
-  void on_peer_held(PeerId peer, bool held);
+  /// See PeerHandler::on_peer_deferred().
+  void on_peer_deferred(PeerId peer, bool deferred);
   /// Cancels the peer's consumers and requeues their unsettled messages.
   void on_peer_lost(PeerId peer, LinkEnding ending = LinkEnding::kOther);
   /// Returns true while time must not count as a client's absence. See AbsenceClock.

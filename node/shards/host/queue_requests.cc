@@ -256,7 +256,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
         list_readers(*queue, after, *reply.mutable_queue()->mutable_stream());
       if (request.status().diagnose()) {
         queue->traffic->keys->describe(clock_.now, *reply.mutable_queue());
-        census_.describe(*queue, *reply.mutable_queue());
+        key_scan_.describe(*queue, *reply.mutable_queue());
       }
       if (policies_ != nullptr) policies_->describe(queue->messages.id(), *reply.mutable_queue());
       break;

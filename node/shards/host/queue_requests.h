@@ -7,7 +7,7 @@
 #include "node/queues/queue_table.h"
 #include "node/shards/delivery/queue_gets.h"
 #include "node/shards/host/host_statistics.h"
-#include "node/shards/host/key_census.h"
+#include "node/shards/host/key_scan.h"
 #include "node/shards/host/manual_collection.h"
 #include "node/shards/host/queue_browse.h"
 #include "node/shards/host/queue_sampler.h"
@@ -27,7 +27,7 @@ class QueueRequests {
   /// backup request names its own. The references must outlive this object.
   QueueRequests(const storage::BackupOptions& backup, storage::DiskDataCenter& disk,
                 QueueTable& queues, ShardTable& shards, QueueGets& gets, QueueBrowse& browse,
-                const KeyCensus& census, ManualCollection& collection, UnusedQueues& unused,
+                const KeyScan& key_scan, ManualCollection& collection, UnusedQueues& unused,
                 IncrementalTaskQueue& tasks, PeerOutput& output, const LoopTime& clock)
       : backup_options_(backup),
         disk_(disk),
@@ -35,7 +35,7 @@ class QueueRequests {
         shards_(shards),
         gets_(gets),
         browse_(browse),
-        census_(census),
+        key_scan_(key_scan),
         collection_(collection),
         unused_(unused),
         tasks_(tasks),
@@ -75,7 +75,7 @@ class QueueRequests {
   ShardTable& shards_;
   QueueGets& gets_;
   QueueBrowse& browse_;
-  const KeyCensus& census_;
+  const KeyScan& key_scan_;
   ManualCollection& collection_;
   UnusedQueues& unused_;
   IncrementalTaskQueue& tasks_;

@@ -67,7 +67,7 @@ class ShardHost {
   virtual void begin_export(ShardId shard, EntryListener listener) = 0;
   /// Undoes begin_export() and throttle(). Also implied by lead().
   virtual void end_export(ShardId shard) = 0;
-  /// Makes routers hold and retry the shard's publishes because of `cause`, so that a follower can
+  /// Makes routers defer and retry the shard's publishes because of `cause`, so that a follower can
   /// catch up. Accepts publishes again if `cause` is nullopt.
   virtual void throttle(ShardId shard, std::optional<v1::Throttle> cause) = 0;
 

@@ -4,7 +4,7 @@
 #include <deque>
 
 #include "common/base/ids.h"
-#include "node/shards/log/entry_stamp.h"
+#include "node/shards/log/entry_header.h"
 
 namespace segue::v1 {
 class ShardState;

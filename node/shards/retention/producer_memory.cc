@@ -17,11 +17,13 @@ constexpr std::size_t kExcessProducersPerVhost = 1024;
 }  // namespace
 
 void ProducerMemory::on_tick(std::int64_t wall_ms) {
+  // After a pause or a clock jump, restart the idle times. Producers had no chance to resend.
   if (std::abs(wall_ms - last_tick_ms_) > kMinProducerWindowMs / 2) running_since_ms_ = wall_ms;
   last_tick_ms_ = wall_ms;
   forget(ProducerKind::kClient, wall_ms);
   forget(ProducerKind::kDeadLetters, wall_ms);
-  // Followers do not count, because they forget producers only while their log advances.
+  // Count only the shards that this node serves. A follower forgets producers only when it applies
+  // entries, so an idle one could exceed the limit forever and block all new dead-letter producers.
   std::uint64_t bytes = 0;
   for (const auto& [id, shard] : shards_.all()) {
     if (shard->state.serving()) bytes += shard->state.producers().bytes(ProducerKind::kDeadLetters);

@@ -18,9 +18,9 @@ void send_heartbeat(Session& session) {
 
 /// Fills in the frame's link header, and returns the serialized frame.
 template <typename Frame>
-std::string ZmqSession::stamp(Frame& frame) {
+std::string ZmqSession::number_and_serialize(Frame& frame) {
   frame.mutable_link()->set_epoch(link_.epoch());
-  frame.mutable_link()->set_sequence(link_.stamp(shared_.time.now));
+  frame.mutable_link()->set_sequence(link_.next_sequence(shared_.time.now));
   frame.mutable_link()->set_acknowledged(link_.received());
   frame.mutable_link()->set_congested(shared_.nodes_congested);
   return frame.SerializeAsString();
@@ -28,12 +28,13 @@ std::string ZmqSession::stamp(Frame& frame) {
 
 bool ZmqSession::send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) {
   const std::vector<SharedBytes> none;
-  return shared_.output.send(peer_, stamp(frame), body != nullptr ? *body : none, body != nullptr,
-                             ZmqSocket::Bound::kReading);
+  return shared_.output.send(peer_, number_and_serialize(frame), body != nullptr ? *body : none,
+                             body != nullptr, ZmqSocket::Bound::kReading);
 }
 
 bool ZmqSession::deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies) {
-  return shared_.output.send(peer_, stamp(frame), {bodies}, true, ZmqSocket::Bound::kWindow);
+  return shared_.output.send(peer_, number_and_serialize(frame), {bodies}, true,
+                             ZmqSocket::Bound::kWindow);
 }
 
 std::optional<std::uint64_t> ZmqSession::read_position() const {

@@ -63,7 +63,7 @@ class ZmqSession final : public SessionOutput {
   static constexpr Duration kLoginHeartbeat = std::chrono::milliseconds(500);
 
   template <typename Frame>
-  std::string stamp(Frame& frame);
+  std::string number_and_serialize(Frame& frame);
   /// Returns the size of the frames that ZeroMQ has not written yet, with their shared bodies.
   std::uint64_t queued_bytes() const { return shared_.output.unsent_bytes(peer_); }
 

@@ -43,7 +43,7 @@ TEST(ClusterHealth, ReportsAResizeOnceItHasBeenBlockedForMinutes) {
   EXPECT_TRUE(alarms_of(cluster).empty());
   cluster.mutable_nodes(0)->set_resize_ms(120'000);
   EXPECT_EQ(alarms_of(cluster).at(0).kind, v1::ALARM_RESIZE_BLOCKED);
-  EXPECT_FALSE(degraded(cluster)) << "one tenant's long job must not hold up a rolling restart";
+  EXPECT_FALSE(degraded(cluster)) << "one tenant's long job must not delay a rolling restart";
 }
 
 TEST(ClusterHealth, WarnsOnlyAfterAToolWouldHaveRenewedACertificate) {
@@ -67,7 +67,7 @@ TEST(ClusterHealth, WarnsAMonthBeforeACertificateExpires) {
   cluster.set_wall_ms(10 * kDayMs);
   ASSERT_EQ(alarms_of(cluster).size(), 1u);
   EXPECT_TRUE(alarms_of(cluster)[0].reason.starts_with("its certificate expires on 1970-02-10."));
-  EXPECT_FALSE(degraded(cluster)) << "the warning must not hold up a rolling restart";
+  EXPECT_FALSE(degraded(cluster)) << "the warning must not delay a rolling restart";
   cluster.set_wall_ms(45 * kDayMs);
   ASSERT_EQ(alarms_of(cluster).size(), 2u);
   EXPECT_TRUE(alarms_of(cluster)[0].reason.starts_with("its certificate expired on"));

@@ -151,10 +151,10 @@ bool naive_match(const Table& arguments, const Table& headers) {
   for (const auto& [name, value] : arguments) {
     if (name == "x-match" || (!with_x && name.starts_with("x-"))) continue;
     const auto header = headers.find(name);
-    const bool holds = header != headers.end() &&
-                       (value.kind_case() == v1::FieldValue::KIND_NOT_SET ||
-                        value.SerializeAsString() == header->second.SerializeAsString());
-    if (holds == any) return any;
+    const bool is_met = header != headers.end() &&
+                        (value.kind_case() == v1::FieldValue::KIND_NOT_SET ||
+                         value.SerializeAsString() == header->second.SerializeAsString());
+    if (is_met == any) return any;
   }
   return !any;
 }

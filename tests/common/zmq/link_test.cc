@@ -14,7 +14,7 @@ TEST(Link, AcceptsFramesInOrder) {
   Link a(7, seconds(10), clock.now());
   Link b(7, seconds(10), clock.now());
   for (int i = 0; i < 3; ++i) {
-    EXPECT_EQ(b.on_frame(7, a.stamp(clock.now()), clock.now()), Link::Verdict::kAccept);
+    EXPECT_EQ(b.on_frame(7, a.next_sequence(clock.now()), clock.now()), Link::Verdict::kAccept);
   }
 }
 
@@ -34,7 +34,7 @@ TEST(Link, SchedulesHeartbeatsAndExpiresOnSilence) {
   EXPECT_FALSE(link.heartbeat_due(clock.now()));
   clock.advance(seconds(5));
   EXPECT_TRUE(link.heartbeat_due(clock.now()));
-  link.stamp(clock.now());
+  link.next_sequence(clock.now());
   EXPECT_FALSE(link.heartbeat_due(clock.now()));
   clock.advance(seconds(14));
   EXPECT_FALSE(link.expired(clock.now()));
@@ -59,14 +59,14 @@ TEST(Link, StaysAliveWhileBytesOfAFrameArrive) {
 TEST(Link, IsCongestedWhileAcknowledgementsAreLate) {
   ManualClock clock;
   Link link(7, seconds(10), clock.now());
-  link.stamp(clock.now());
+  link.next_sequence(clock.now());
   clock.advance(seconds(11));
   EXPECT_FALSE(link.congested(clock.now())) << "the handshake does not count";
   link.on_acknowledged(1, clock.now());
-  link.stamp(clock.now());
+  link.next_sequence(clock.now());
   clock.advance(seconds(9));
   EXPECT_FALSE(link.congested(clock.now()));
-  link.stamp(clock.now());
+  link.next_sequence(clock.now());
   clock.advance(seconds(2));
   EXPECT_TRUE(link.congested(clock.now()));
   link.on_acknowledged(3, clock.now());

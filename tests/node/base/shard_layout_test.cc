@@ -48,7 +48,7 @@ ReplicasByShard replicas_of_new_cluster(const NodeZones& nodes, std::uint32_t sh
   return chosen_replicas(nodes, nodes, homes_in(nodes, shards), factor);
 }
 
-std::ptrdiff_t replicas_held_by(const std::string& node, const ReplicasByShard& shards) {
+std::ptrdiff_t replicas_on(const std::string& node, const ReplicasByShard& shards) {
   return std::ranges::count_if(
       shards, [&](const auto& shard) { return std::ranges::count(shard, node) > 0; });
 }
@@ -56,7 +56,7 @@ std::ptrdiff_t replicas_held_by(const std::string& node, const ReplicasByShard& 
 /// Returns how many more replicas the fullest of `nodes` has than the emptiest.
 std::ptrdiff_t spread_of(const NodeZones& nodes, const ReplicasByShard& shards) {
   std::set<std::ptrdiff_t> counts;
-  for (const auto& node : nodes) counts.insert(replicas_held_by(node.first, shards));
+  for (const auto& node : nodes) counts.insert(replicas_on(node.first, shards));
   return *counts.rbegin() - *counts.begin();
 }
 
@@ -164,7 +164,7 @@ TEST(ShardLayout, ANewNodeTakesItsShareAndMostReplicasStay) {
     }
     const ReplicasByShard replicas = chosen_replicas(after, after, homes, 3);
     const int share = static_cast<int>(3 * shards / (count + 1));
-    EXPECT_NEAR(replicas_held_by(added, replicas), share, share / 4) << count;
+    EXPECT_NEAR(replicas_on(added, replicas), share, share / 4) << count;
     EXPECT_LE(copies_between(old_replicas, replicas), 3 * share) << count;
   }
 }

@@ -65,11 +65,11 @@ constexpr char kDocument[] = R"({"vhosts": [{"name": "/", "limits": {"max-connec
 
 TEST_F(DefinitionsAtStartTest, CreatesMissingObjectsBeforePublishingCatalog) {
   start(kDocument);
-  EXPECT_TRUE(definitions_->holds_catalog_back());
+  EXPECT_TRUE(definitions_->defers_feed());
   run_iteration();
-  EXPECT_TRUE(definitions_->holds_catalog_back());
+  EXPECT_TRUE(definitions_->defers_feed());
   run_iteration();
-  EXPECT_FALSE(definitions_->holds_catalog_back());
+  EXPECT_FALSE(definitions_->defers_feed());
   EXPECT_EQ(committed_.find_vhost("/")->max_sessions(), 9u);
   EXPECT_NE(committed_.find_queue("shop", "q"), nullptr);
   EXPECT_EQ(committed_.bindings_to("/", "a").size(), 1u);
@@ -97,7 +97,7 @@ TEST_F(DefinitionsAtStartTest, FinishesVirtualHostDeletionBeforeRecreatingIt) {
   start(kDocument);
   run_iteration();
   EXPECT_TRUE(committed_.find_vhost("shop")->closing());
-  EXPECT_TRUE(definitions_->holds_catalog_back());
+  EXPECT_TRUE(definitions_->defers_feed());
   while (leader_.has_pending_work()) leader_.step();
   run_until_idle();
   EXPECT_TRUE(replied);
@@ -129,7 +129,7 @@ TEST_F(DefinitionsAtStartTest, KeepsLoopAwakeToFinishAfterRefusal) {
   // has_pending_work() must keep the loop running instead.
   start(R"({"bindings": [{"source": "none", "destination": "a"}]})");
   for (int i = 0; i < 10 && definitions_->has_pending_work(); ++i) run_iteration();
-  EXPECT_FALSE(definitions_->holds_catalog_back());
+  EXPECT_FALSE(definitions_->defers_feed());
   EXPECT_FALSE(definitions_->has_pending_work());
 }
 
@@ -137,7 +137,7 @@ TEST_F(DefinitionsAtStartTest, WarnsAndRetriesWhenLogIsFull) {
   log_.full = true;
   start(kDocument);
   run_until_idle();
-  EXPECT_FALSE(definitions_->holds_catalog_back());
+  EXPECT_FALSE(definitions_->defers_feed());
   EXPECT_TRUE(lines_.contains("event=definitions_deferred")) << lines_.lines().back();
   EXPECT_TRUE(lines_.contains("objects=8")) << lines_.lines().back();
   EXPECT_EQ(committed_.queue_count(), 0u);

@@ -65,7 +65,7 @@ class LocalQueuesTest : public testing::Test {
   }
 
   CatalogState state_;
-  std::map<std::uint64_t, std::int64_t> held_;  // x-max-length by queue id; -1 if unset
+  std::map<std::uint64_t, std::int64_t> max_lengths_;  // x-max-length by queue id; -1 if unset
   int added_ = 0;
   std::uint64_t stored_ = 0;  // a queue that has messages
   TickingClock clock_;
@@ -74,21 +74,21 @@ class LocalQueuesTest : public testing::Test {
                       {[this](const v1::QueueDefinition& queue) {
                          ++added_;
                          const auto limit = queue.arguments().find("x-max-length");
-                         held_[queue.id()] =
+                         max_lengths_[queue.id()] =
                              limit == queue.arguments().end() ? -1 : limit->second.int_value();
                        },
-                       [this](QueueId queue) { held_.erase(queue.value); },
+                       [this](QueueId queue) { max_lengths_.erase(queue.value); },
                        [this](QueueId queue) { return queue.value == stored_; }, clock_, log_}};
 };
 
-TEST_F(LocalQueuesTest, HoldsTheQueuesOfItsShards) {
+TEST_F(LocalQueuesTest, HasTheQueuesOfItsShards) {
   queue(1);
   queue(2, 1);
-  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, -1}}));
+  EXPECT_EQ(max_lengths_, (std::map<std::uint64_t, std::int64_t>{{1, -1}}));
   v1::CatalogChange deleted;
   deleted.set_queue_deleted(1);
   apply(deleted);
-  EXPECT_TRUE(held_.empty());
+  EXPECT_TRUE(max_lengths_.empty());
 }
 
 TEST_F(LocalQueuesTest, AShardThatStopsServingKeepsItsQueuesUntouched) {
@@ -100,9 +100,9 @@ TEST_F(LocalQueuesTest, AShardThatStopsServingKeepsItsQueuesUntouched) {
   policy(".", 5);
   steps_until_done();
   queues_.on_reset();
-  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, -1}, {2, 5}}));
+  EXPECT_EQ(max_lengths_, (std::map<std::uint64_t, std::int64_t>{{1, -1}, {2, 5}}));
   queues_.add_shard(ShardId{0});
-  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {2, 5}, {3, 5}}));
+  EXPECT_EQ(max_lengths_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {2, 5}, {3, 5}}));
 }
 
 TEST_F(LocalQueuesTest, PolicyAppliesToExistingAndNewQueues) {
@@ -113,10 +113,10 @@ TEST_F(LocalQueuesTest, PolicyAppliesToExistingAndNewQueues) {
   EXPECT_EQ(steps_until_done(), 1);
   queue(3);
   queue(9);
-  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {2, 5}, {3, 5}, {9, -1}}));
+  EXPECT_EQ(max_lengths_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {2, 5}, {3, 5}, {9, -1}}));
   no_policy();
   steps_until_done();
-  EXPECT_EQ(held_[1], -1);
+  EXPECT_EQ(max_lengths_[1], -1);
 }
 
 TEST_F(LocalQueuesTest, UpdatesOnlyAffectedQueues) {
@@ -134,11 +134,11 @@ TEST_F(LocalQueuesTest, ManyQueuesTakeManySteps) {
   for (std::uint64_t id = 1; id <= 1000; ++id) queue(id);
   policy(".", 5);
   queues_.step();
-  EXPECT_EQ(held_[1], 5);
-  EXPECT_EQ(held_[999], -1);
+  EXPECT_EQ(max_lengths_[1], 5);
+  EXPECT_EQ(max_lengths_[999], -1);
   // catch_up() applies the policy to one queue immediately, before step() reaches that queue.
   queues_.catch_up(QueueId(999));
-  EXPECT_EQ(held_[999], 5);
+  EXPECT_EQ(max_lengths_[999], 5);
   EXPECT_EQ(steps_until_done(), 4);
 }
 
@@ -147,7 +147,7 @@ TEST_F(LocalQueuesTest, CostlyMatchingTakesMoreSteps) {
   clock_.cost = std::chrono::milliseconds(10);
   policy(".", 5);
   EXPECT_EQ(steps_until_done(), 100);
-  EXPECT_EQ(held_[99], 5);
+  EXPECT_EQ(max_lengths_[99], 5);
 }
 
 TEST_F(LocalQueuesTest, OverBudgetOnlyAQueueWithMessagesIsAddedAtOnce) {
@@ -155,14 +155,15 @@ TEST_F(LocalQueuesTest, OverBudgetOnlyAQueueWithMessagesIsAddedAtOnce) {
   clock_.cost = std::chrono::milliseconds(25);
   stored_ = 3;
   for (std::uint64_t id = 1; id <= 4; ++id) queue(id);
-  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {3, 5}}));
+  EXPECT_EQ(max_lengths_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {3, 5}}));
   EXPECT_EQ(queues_.try_catch_up(QueueId(1)), Step::kDone);
   EXPECT_EQ(queues_.try_catch_up(QueueId(2)), Step::kRetryLater);
   queues_.catch_up(QueueId(2));
-  EXPECT_EQ(held_[2], 5);
+  EXPECT_EQ(max_lengths_[2], 5);
   no_policy();
   steps_until_done();
-  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, -1}, {2, -1}, {3, -1}, {4, -1}}));
+  EXPECT_EQ(max_lengths_,
+            (std::map<std::uint64_t, std::int64_t>{{1, -1}, {2, -1}, {3, -1}, {4, -1}}));
 }
 
 TEST_F(LocalQueuesTest, CostlyMatchingDelaysRequestsOnlyBriefly) {
@@ -178,11 +179,11 @@ TEST_F(LocalQueuesTest, CostlyMatchingDelaysRequestsOnlyBriefly) {
     for (; queues_.try_catch_up(QueueId(id)) == Step::kRetryLater; ++iterations) queues_.step();
   }
   EXPECT_LT(iterations, 10);
-  EXPECT_EQ(held_.at(100), 5);
-  EXPECT_EQ(held_.at(200), -1);
+  EXPECT_EQ(max_lengths_.at(100), 5);
+  EXPECT_EQ(max_lengths_.at(200), -1);
 
   steps_until_done();
-  for (const auto& [id, max_length] : held_) EXPECT_EQ(max_length, 6) << id;
+  for (const auto& [id, max_length] : max_lengths_) EXPECT_EQ(max_length, 6) << id;
 }
 
 TEST_F(LocalQueuesTest, AFailoverNeedsNoMatching) {
@@ -192,7 +193,7 @@ TEST_F(LocalQueuesTest, AFailoverNeedsNoMatching) {
   clock_.cost = std::chrono::seconds(1);
   queues_.add_shard(ShardId{1});
   EXPECT_EQ(clock_.time, TimePoint());
-  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {2, 5}, {3, 5}}));
+  EXPECT_EQ(max_lengths_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {2, 5}, {3, 5}}));
 }
 
 TEST_F(LocalQueuesTest, AChangeDuringTheSweepReachesAll) {
@@ -206,8 +207,8 @@ TEST_F(LocalQueuesTest, AChangeDuringTheSweepReachesAll) {
   deleted.set_queue_deleted(700);
   apply(deleted);
   steps_until_done();
-  ASSERT_EQ(held_.size(), 1000u);
-  for (const auto& [id, limit] : held_) EXPECT_EQ(limit, 6) << id;
+  ASSERT_EQ(max_lengths_.size(), 1000u);
+  for (const auto& [id, limit] : max_lengths_) EXPECT_EQ(limit, 6) << id;
 }
 
 TEST_F(LocalQueuesTest, DescribesEffectiveSettings) {
@@ -227,7 +228,7 @@ TEST_F(LocalQueuesTest, AppliesPoliciesAfterSnapshot) {
   CatalogState copy = state_;
   queue(2);
   state_.reset(copy.snapshot(), CatalogIndex(50));
-  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}}));
+  EXPECT_EQ(max_lengths_, (std::map<std::uint64_t, std::int64_t>{{1, 5}}));
   EXPECT_EQ(steps_until_done(), 1);
 }
 

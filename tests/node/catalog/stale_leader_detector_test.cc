@@ -63,9 +63,9 @@ TEST(StaleLeaderDetector, DoesNotWaitForeverForANodeThatIsDown) {
 
 TEST(StaleLeaderDetector, NewCatalogWaitsForASecondNodeBeyondTheDeadline) {
   StaleLeaderDetector detector("n1", {"n2", "n3"}, kAwaitedUntil, true);
-  EXPECT_TRUE(detector.holds_back(kAwaitedUntil));
+  EXPECT_TRUE(detector.defers_feed(kAwaitedUntil));
   detector.on_follow("n2", at(0, 0), catalog_at(1));
-  EXPECT_FALSE(detector.holds_back(kAwaitedUntil));
+  EXPECT_FALSE(detector.defers_feed(kAwaitedUntil));
 }
 
 TEST(StaleLeaderDetector, LeaderStaysStaleIfAnyNodeIsAhead) {
@@ -80,24 +80,24 @@ TEST(StaleLeaderDetector, LeaderStaysStaleIfAnyNodeIsAhead) {
 
 TEST(StaleLeaderDetector, LeaderIsStaleIfCatalogIdsDiffer) {
   StaleLeaderDetector detector("n1", {"n2", "n3"}, kAwaitedUntil, true);
-  EXPECT_TRUE(detector.holds_back(kBefore));
+  EXPECT_TRUE(detector.defers_feed(kBefore));
   detector.on_follow("n3", at(0, 0), catalog_at(5));
   // n3 reconnects with a copy of this leader's catalog.
   detector.on_follow("n3", at(5), catalog_at(5));
   EXPECT_EQ(detector.at(kAwaitedUntil), v1::CATALOG_FRESHNESS_CURRENT);
   detector.on_follow("n2", at(2, 7), catalog_at(5));
   EXPECT_EQ(detector.at(kBefore), v1::CATALOG_FRESHNESS_STALE);
-  EXPECT_FALSE(detector.holds_back(kBefore));
+  EXPECT_FALSE(detector.defers_feed(kBefore));
   EXPECT_NE(detector.stale_reason().find(
                 "created a new catalog, but node n2 has messages from a different one"),
             std::string::npos)
       << detector.stale_reason();
 }
 
-TEST(StaleLeaderDetector, WithholdsOnlyNewlyCreatedCatalog) {
-  EXPECT_FALSE(StaleLeaderDetector("n1", {"n2"}, kAwaitedUntil, false).holds_back(kBefore));
-  EXPECT_TRUE(StaleLeaderDetector("n1", {"n2"}, kAwaitedUntil, true).holds_back(kBefore));
-  EXPECT_FALSE(StaleLeaderDetector("n1", {}, kAwaitedUntil, true).holds_back(kBefore));
+TEST(StaleLeaderDetector, DefersOnlyNewlyCreatedCatalog) {
+  EXPECT_FALSE(StaleLeaderDetector("n1", {"n2"}, kAwaitedUntil, false).defers_feed(kBefore));
+  EXPECT_TRUE(StaleLeaderDetector("n1", {"n2"}, kAwaitedUntil, true).defers_feed(kBefore));
+  EXPECT_FALSE(StaleLeaderDetector("n1", {}, kAwaitedUntil, true).defers_feed(kBefore));
 }
 
 }  // namespace

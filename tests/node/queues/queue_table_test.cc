@@ -13,7 +13,7 @@ TEST(QueueTable, AnIdleQueueIsSmall) {
   EXPECT_LE(sizeof(Queue), 632u);
 }
 
-TEST(QueueTable, ListsHoldEachQueueOnceAndDropErasedQueues) {
+TEST(QueueTable, ListsContainEachQueueOnceAndDropErasedQueues) {
   QueueTable table;
   Queue& one = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
   Queue& two = *table.find_or_add(QueueId{2}, ShardId{0}).as_queue();

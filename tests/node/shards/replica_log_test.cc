@@ -16,7 +16,7 @@ namespace {
 class ReplicaLogTest : public ::testing::Test {
  protected:
   Status append(LogPosition position, const std::string& text, std::uint64_t committed = 0) {
-    const std::string command = EntryStamp{position, committed}.encode() +
+    const std::string command = EntryHeader{position, committed}.encode() +
                                 encode_command(CatalogCommand{position.index, text});
     return log().append(SharedBytes::from(command), {});
   }
@@ -117,7 +117,7 @@ TEST_F(ReplicaLogTest, RefusesToReplaceACommittedEntryOrToLeaveAGap) {
   ASSERT_TRUE(append({1, 2}, "b", 1));
   EXPECT_EQ(append({2, 1}, "x").code(), Code::kCorruption);
   EXPECT_EQ(append({2, 4}, "x").code(), Code::kCorruption);
-  EXPECT_EQ(log().append(SharedBytes::from("no stamp"), {}).code(), Code::kCorruption);
+  EXPECT_EQ(log().append(SharedBytes::from("no header"), {}).code(), Code::kCorruption);
   EXPECT_EQ(log().last(), (LogPosition{1, 2}));
 }
 

@@ -189,7 +189,7 @@ def test_routers_that_restart_while_the_leader_is_down_keep_routing(make_cluster
     assert publisher.ready(queue) == 3
 
 
-def test_a_node_that_was_paused_does_not_vouch_for_its_old_catalog(make_cluster):
+def test_a_node_that_was_paused_does_not_report_its_old_catalog(make_cluster):
     cluster = make_cluster(nodes=2)
     channel = open_channel(cluster, "r1")
     queue = queue_on(cluster, channel, "n2")
@@ -197,7 +197,7 @@ def test_a_node_that_was_paused_does_not_vouch_for_its_old_catalog(make_cluster)
     wait_for(cluster, "segue_router_node_up", 0, "r1", node="n1")
     channel.publish("", exchange="amq.fanout")
     assert await_confirms(channel, 1) == 1
-    channel.ready(queue)  # reaches n2 after the router has vouched
+    channel.ready(queue)  # reaches n2 after the router has reported its catalog index
     cluster.pause("n2")
     wait_for(cluster, "segue_router_node_up", 0, "r1", node="n2")
     cluster.start("n1")

@@ -193,7 +193,7 @@ def test_a_stalled_resize_is_logged(make_cluster):
     assert cluster.log("n1").count("event=resize_delayed ") == 1
 
 
-def test_withheld_messages_do_not_count_as_delivered(cluster, channel):
+def test_deferred_messages_do_not_count_as_delivered(cluster, channel):
     channel.declare("k", arguments=BY_ID | {"x-partitions": 8, "x-delivery-limit": 0})
     sent = send(cluster, KEYS, range(5))
     seen = []

@@ -34,7 +34,7 @@ TEST_F(CatalogFollowerTest, AcknowledgesASnapshotOnlyWhenComplete) {
 
 // A router that still reaches the leader withdraws the index each time, and the node then reports
 // its state to all routers. Without a delay, the two would keep each other busy.
-TEST_F(CatalogFollowerTest, VouchesAgainOnlyAfterADelay) {
+TEST_F(CatalogFollowerTest, ReportsItsIndexAgainOnlyAfterADelay) {
   begin();
   down("n1");
   v1::NodeFrame frame;

@@ -63,9 +63,9 @@ void expect_point_in_time_backup(std::uint64_t seed, Workload::Kind kind) {
   ASSERT_TRUE(restored.is_ok()) << restored.status().to_string();
   ModelNode copy(files, 4096, {}, "/restored");
   ASSERT_TRUE(copy.opened().is_ok()) << "seed " << seed << ": " << copy.opened().to_string();
-  const auto held = copy.held();
-  ASSERT_TRUE(held) << "seed " << seed;
-  EXPECT_TRUE(std::find(states.begin(), states.end(), *held) != states.end())
+  const auto stored = copy.stored();
+  ASSERT_TRUE(stored) << "seed " << seed;
+  EXPECT_TRUE(std::find(states.begin(), states.end(), *stored) != states.end())
       << "seed " << seed << ": the backup is none of " << states.size() << " states";
   EXPECT_TRUE(copy.losses().empty()) << "seed " << seed;
 }

@@ -88,10 +88,10 @@ inline Status install_snapshot(ModelNode& node, const std::vector<SharedBytes>& 
 
 /// Returns the messages of kMovedShard.
 inline Model moved_messages(ModelNode& node) {
-  Model held = node.held().value();
-  std::erase_if(held,
+  Model stored = node.stored().value();
+  std::erase_if(stored,
                 [](const auto& queue) { return ModelNode::shard_of(queue.first) != kMovedShard; });
-  return held;
+  return stored;
 }
 
 /// A snapshot of two queues, one of them partly settled, at log index 3.

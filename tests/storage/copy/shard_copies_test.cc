@@ -82,7 +82,7 @@ TEST(ShardCopies, MoveThereAndBackUnderLoad) {
       EXPECT_EQ(*files.list("/data/shards/1"), std::vector<std::string>{"copy"});
       EXPECT_FALSE(files.exists("/data/export.links"));
       ASSERT_NO_FATAL_FAILURE(move_under_load(second, first, workload, 2));
-      expected = *first.held();
+      expected = *first.stored();
       compactions += workload.copies();
       files.crash(random);
     }
@@ -90,7 +90,7 @@ TEST(ShardCopies, MoveThereAndBackUnderLoad) {
     EXPECT_TRUE(checked.problems.empty()) << checked.text();
     ModelNode first(files), second(other_files);
     ASSERT_EQ(first.opened().message() + second.opened().message(), "");
-    EXPECT_EQ(first.held(), expected);
+    EXPECT_EQ(first.stored(), expected);
     EXPECT_EQ(first.disk().copies().copy(kMovedShard), (ShardCopy{2, 2, false}));
     EXPECT_EQ(second.disk().copies().copy(kMovedShard), (ShardCopy{0, 2, true}));
     EXPECT_EQ(moved_messages(second), Model());
@@ -224,7 +224,7 @@ TEST(ShardCopies, APowerLossAtAnyCallLeavesOneWholeCopyOrATombstone) {
       const Model expected[] = {old_messages, {}, sample.messages};
       EXPECT_GE(stage, confirmed);
       EXPECT_EQ(moved_messages(node), expected[stage]);
-      EXPECT_EQ(node.held()->at(2).size(), 6u);
+      EXPECT_EQ(node.stored()->at(2).size(), 6u);
       EXPECT_EQ(list_if_exists(files, "/data/shards/1/queues")->size(), expected[stage].size());
     }
   }

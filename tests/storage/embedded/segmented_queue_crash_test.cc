@@ -72,17 +72,17 @@ class Driver {
   /// Drains the queue. Checks that it holds every message that had to survive (`must_`), and only
   /// messages that were allowed to (`may_`).
   void check() {
-    std::vector<std::string> held;
+    std::vector<std::string> stored;
     for (;;) {
       std::string message;
       const auto polled = queue_->poll(message);
       ASSERT_TRUE(polled.is_ok()) << polled.status().to_string();
       if (!*polled) break;
-      held.push_back(message);
+      stored.push_back(message);
     }
     EXPECT_EQ(queue_->size(), 0u);
     std::vector<std::uint64_t> order;
-    for (const std::string& message : held) {
+    for (const std::string& message : stored) {
       const std::uint64_t offered = std::stoull(message);
       ASSERT_EQ(message, body(offered));
       order.push_back(offered);

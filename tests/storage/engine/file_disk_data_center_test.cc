@@ -163,7 +163,7 @@ TEST(FileDiskDataCenter, RecyclesTheLogAfterCheckpoints) {
     for (int i = 0; i < 5; ++i) node.poll();
   }
   EXPECT_LT(node.disk().stats().wal_bytes, 200'000u);
-  EXPECT_TRUE(node.held().has_value());
+  EXPECT_TRUE(node.stored().has_value());
 }
 
 TEST(FileDiskDataCenter, KnowsTheFreeSpaceFromTheStart) {

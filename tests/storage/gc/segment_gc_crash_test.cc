@@ -97,11 +97,11 @@ std::string verify_segment(const Segment& segment, const std::string& directory,
     const IndexEntry& entry = (*entries)[i];
     const Sequence sequence = segment.first.next(entry.sequence_offset);
     problems.compare("sequence", sequence.value, segment.sequences.at(i).value);
-    const auto held = messages.find(sequence.value);
-    problems.compare("valid", held != messages.end(), segment.validity.next_valid(i, i + 1) == i);
-    if (held == messages.end()) continue;
+    const auto stored = messages.find(sequence.value);
+    problems.compare("valid", stored != messages.end(), segment.validity.next_valid(i, i + 1) == i);
+    if (stored == messages.end()) continue;
     ++valid;
-    body_bytes += held->second.size();
+    body_bytes += stored->second.size();
     record_bytes +=
         (i + 1 < entries->size() ? (*entries)[i + 1].data_offset : records_end) - entry.data_offset;
     first.add(entry.arrived_ms, entry.expiration_ms);
@@ -153,13 +153,13 @@ std::string verify_files(ModelNode& node, const Workload& workload, FaultyFileSy
     std::uint64_t bytes = 0;  // total size of the segments, excluding block padding
     std::uint64_t valid = 0;
     if (table != nullptr) {
-      const auto held = workload.model().find(queue);
+      const auto stored = workload.model().find(queue);
       for (const auto& segment : table->segments()) {
         wanted.insert(segment_file_name(segment->name(), ".data"));
         wanted.insert(segment_file_name(segment->name(), ".index"));
         std::string problems = verify_segment(
-            *segment, directory + "/", held == workload.model().end() ? ModelQueue() : held->second,
-            files, origin, valid);
+            *segment, directory + "/",
+            stored == workload.model().end() ? ModelQueue() : stored->second, files, origin, valid);
         if (!problems.empty()) return problems;
         bytes += segment->disk_bytes();
       }

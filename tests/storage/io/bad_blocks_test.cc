@@ -357,10 +357,10 @@ TEST(BadBlocksOfANode, DoNotKeepItFromStartingAfterARepair) {
           EXPECT_TRUE(disk.start().is_ok()) << repairs;
           continue;
         }
-        const auto held = disk.held();
-        ASSERT_TRUE(held.has_value()) << repairs;
+        const auto stored = disk.stored();
+        ASSERT_TRUE(stored.has_value()) << repairs;
         // Allow the loss of at most two WAL records, of 20 messages each.
-        EXPECT_GE(count(*held) + 40, count(disk.whole)) << repairs;
+        EXPECT_GE(count(*stored) + 40, count(disk.whole)) << repairs;
       }
     }
   }

@@ -31,7 +31,7 @@ TEST(LostFiles, ALostCheckpointIsRefusedAndNothingIsDeleted) {
     EXPECT_THAT(refused.message(), AllOf(HasSubstr("shard 1 "), HasSubstr("missing")));
     EXPECT_EQ(disk.files.paths(), before);
     disk.files.set_content(path, kept);
-    EXPECT_EQ(disk.held(), disk.whole);
+    EXPECT_EQ(disk.stored(), disk.whole);
   }
 }
 
@@ -69,12 +69,12 @@ TEST(LostFiles, AKilledNodesLogThatLostItsLastFilesIsRefused) {
     for (std::size_t i = log.size() - lost; i < log.size(); ++i) {
       ASSERT_TRUE(disk.files.remove(log[i]).is_ok());
     }
-    const auto held = disk.held();
-    if (held) {
-      EXPECT_EQ(*held, disk.whole) << lost;
+    const auto stored = disk.stored();
+    if (stored) {
+      EXPECT_EQ(*stored, disk.whole) << lost;
     }
     if (lost == log.size()) {
-      EXPECT_FALSE(held);
+      EXPECT_FALSE(stored);
     }
   }
 }
@@ -82,8 +82,8 @@ TEST(LostFiles, AKilledNodesLogThatLostItsLastFilesIsRefused) {
 TEST(LostFiles, StartsWithoutAFullyCheckpointedWal) {
   WorkedDisk disk(End::kStopped);
   disk.remove_all("/data/wal");
-  EXPECT_EQ(disk.held(), disk.whole);
-  EXPECT_EQ(disk.held(), disk.whole) << "the new WAL does not continue from the checkpoints";
+  EXPECT_EQ(disk.stored(), disk.whole);
+  EXPECT_EQ(disk.stored(), disk.whole) << "the new WAL does not continue from the checkpoints";
 }
 
 TEST(LostFiles, DeletingTheHighWaterMarksAcceptsTheLoss) {
@@ -92,9 +92,9 @@ TEST(LostFiles, DeletingTheHighWaterMarksAcceptsTheLoss) {
   ASSERT_TRUE(disk.files.remove("/data/log_ends").is_ok());
   ModelNode node(disk.files);
   ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
-  const auto held = node.held();
-  ASSERT_TRUE(held.has_value());
-  EXPECT_EQ(held->at(1).size(), 380u);  // only the checkpointed messages survive
+  const auto stored = node.stored();
+  ASSERT_TRUE(stored.has_value());
+  EXPECT_EQ(stored->at(1).size(), 380u);  // only the checkpointed messages survive
   EXPECT_TRUE(disk.files.exists("/data/log_ends"));
   EXPECT_TRUE(node.log().contains("WARN event=log_ends_missing"));
 }
@@ -121,7 +121,7 @@ TEST(LostFiles, PreallocatedWalFilesDoNotHideALostOne) {
       ASSERT_FALSE(log->unused.empty()) << "no file is prepared";
       written = "/data/wal/" + wal_file_name(log->files.back().number);
       ModelNode node(files);
-      whole = *node.held();
+      whole = *node.stored();
     }
     files.restore(image);
     ASSERT_TRUE(files.remove(written).is_ok());
@@ -131,7 +131,7 @@ TEST(LostFiles, PreallocatedWalFilesDoNotHideALostOne) {
     files.restore(image);
     ModelNode node(files);
     ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
-    EXPECT_EQ(node.held(), whole);
+    EXPECT_EQ(node.stored(), whole);
   }
 }
 
@@ -156,7 +156,7 @@ TEST(LostFiles, KeepsTheMarkedWalFileUntilTheMarkAdvances) {
   EXPECT_TRUE(files.exists("/data/wal/" + wal_file_name(1)));
   ModelNode node(files);
   ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
-  EXPECT_EQ((*node.held())[1].size(), 20u);
+  EXPECT_EQ((*node.stored())[1].size(), 20u);
 }
 
 TEST(LostFiles, DeletesUnwritableMarksSoThatTheWalIsRecycled) {
@@ -179,7 +179,7 @@ TEST(LostFiles, DeletesUnwritableMarksSoThatTheWalIsRecycled) {
   files.clear_faults();
   ModelNode node(files);
   ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
-  EXPECT_EQ((*node.held())[1].size(), 40u);
+  EXPECT_EQ((*node.stored())[1].size(), 40u);
   EXPECT_TRUE(files.exists("/data/log_ends"));
 }
 
@@ -233,10 +233,10 @@ TEST(LostFiles, DetectsEveryLostOrTruncatedWalFileAfterACleanStop) {
       } else {
         disk.files.set_content(path, content.substr(0, keep));
       }
-      const auto held = disk.held();
-      refused += !held.has_value();
-      if (held) {
-        ASSERT_EQ(*held, disk.whole) << path << " cut to " << keep;
+      const auto stored = disk.stored();
+      refused += !stored.has_value();
+      if (stored) {
+        ASSERT_EQ(*stored, disk.whole) << path << " cut to " << keep;
       }
     }
   }
@@ -268,13 +268,13 @@ TEST(LostFiles, ReportsEachLostSegmentWithItsMessageCount) {
       ASSERT_TRUE(disk.files.remove(path).is_ok());
       ModelNode node(disk.files);
       ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
-      const std::size_t held = (*node.held())[1].size();
+      const std::size_t stored = (*node.stored())[1].size();
       const auto losses = node.losses();
       ASSERT_EQ(losses.size(), 1u) << path;
       EXPECT_EQ(losses[0].queue, QueueId{1});
       EXPECT_EQ(losses[0].files, 1u);
       EXPECT_EQ(losses[0].path, path);
-      EXPECT_EQ(held + losses[0].messages, 400u) << path;
+      EXPECT_EQ(stored + losses[0].messages, 400u) << path;
       ++reported;
     }
     EXPECT_GT(reported, 3u);
@@ -296,7 +296,7 @@ TEST(LostFiles, DoesNotReportMessagesSettledInTheWalAsLost) {
   ModelNode node(disk.files);
   ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
   EXPECT_TRUE(node.losses().empty());
-  EXPECT_EQ((*node.held())[1].size(), 200u);
+  EXPECT_EQ((*node.stored())[1].size(), 200u);
 }
 
 TEST(LostFiles, ReportsAndRewritesDamagedMarks) {

@@ -40,7 +40,7 @@ class RefusedStart : public ::testing::Test {
     enqueue(node, kLastQueue, 400);
     node.store(kLastQueue, 400);
     for (int i = 0; i < 10; ++i) node.poll();
-    expected_ = *node.held();
+    expected_ = *node.stored();
     files_.kill_process();
     files_.set_content("/data/shards/1/checkpoint.new", "half");
     files_.set_content("/data/backup.links/checkpoint", "half");
@@ -72,7 +72,7 @@ class RefusedStart : public ::testing::Test {
     files_.restore(undamaged_);
     ModelNode node(files_);
     ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
-    EXPECT_EQ(node.held(), expected_);
+    EXPECT_EQ(node.stored(), expected_);
   }
 
   FaultyFileSystem files_;

@@ -41,11 +41,11 @@ std::string refuse_and_repair(WorkedDisk& disk) {
   return repaired.text;
 }
 
-/// Counts the messages that are in `whole` (before the damage) but not in `held` (after the
-/// repair). Fails the test if `held` has an unknown message.
-std::uint64_t lost(const Model& whole, const Model& held) {
+/// Counts the messages that are in `whole` (before the damage) but not in `stored` (after the
+/// repair). Fails the test if `stored` has an unknown message.
+std::uint64_t lost(const Model& whole, const Model& stored) {
   std::uint64_t found = 0;
-  for (const auto& [queue, messages] : held) {
+  for (const auto& [queue, messages] : stored) {
     for (const auto& [sequence, body] : messages) {
       const auto in = whole.find(queue);
       const bool known =
@@ -81,7 +81,7 @@ TEST(DataRepair, RebuildsACorruptCheckpointWithoutLoss) {
         disk.files.flip_bit(path, bit - 9);
         const std::string kept = disk.files.content(path);
         EXPECT_THAT(refuse_and_repair(disk), HasSubstr("shards/1/checkpoint: "));
-        EXPECT_EQ(disk.held(), disk.whole);
+        EXPECT_EQ(disk.stored(), disk.whole);
         EXPECT_EQ(disk.files.content("/data/repair-now/shards/1/checkpoint"), kept);
       }
     }
@@ -101,7 +101,7 @@ TEST(DataRepair, RebuildsACheckpointWithAnySingleCorruptByte) {
     ASSERT_EQ(done.totals.unresolved, 0u) << at << " " << done.text;
     EXPECT_THAT(done.text, HasSubstr("Rebuilding the checkpoint"));
     EXPECT_EQ(disk.files.content("/data/repair-now/shards/1/checkpoint"), damaged);
-    EXPECT_EQ(disk.held(), disk.whole) << at;
+    EXPECT_EQ(disk.stored(), disk.whole) << at;
   }
 }
 
@@ -120,7 +120,7 @@ TEST(DataRepair, ReportsPossibleLossWithoutACheckpoint) {
     EXPECT_EQ(done.totals.loss.messages, 0u);
     EXPECT_THAT(done.text, HasSubstr("missing segment files cannot be detected"));
     EXPECT_THAT(done.text, testing::Not(HasSubstr("end of the WAL may be lost")));
-    EXPECT_EQ(disk.held(), disk.whole);
+    EXPECT_EQ(disk.stored(), disk.whole);
   }
 }
 
@@ -128,7 +128,7 @@ TEST(DataRepair, RebuildsAMissingCheckpoint) {
   WorkedDisk disk(End::kKilled, false);
   ASSERT_TRUE(disk.files.remove(WorkedDisk::checkpoint(2)).is_ok());
   EXPECT_THAT(refuse_and_repair(disk), HasSubstr("shards/0/checkpoint: is missing"));
-  EXPECT_EQ(disk.held(), disk.whole);
+  EXPECT_EQ(disk.stored(), disk.whole);
 }
 
 TEST(DataRepair, RecoversFromMissingShardDirectories) {
@@ -136,7 +136,7 @@ TEST(DataRepair, RecoversFromMissingShardDirectories) {
   disk.remove_all("/data/shards");
   EXPECT_THAT(refuse_and_repair(disk),
               HasSubstr("messages that were stored only in segment files are lost"));
-  EXPECT_GT(lost(disk.whole, *disk.held()), 0u);  // only messages in the WAL survive
+  EXPECT_GT(lost(disk.whole, *disk.stored()), 0u);  // only messages in the WAL survive
 }
 
 TEST(DataRepair, RecoversFromAMissingWal) {
@@ -144,7 +144,7 @@ TEST(DataRepair, RecoversFromAMissingWal) {
   disk.remove_all("/data/wal");
   EXPECT_THAT(refuse_and_repair(disk), HasSubstr("Moving log_ends to"));
   // The 40 messages published after the last checkpoint were only in the WAL.
-  EXPECT_EQ(lost(disk.whole, *disk.held()), 40u);
+  EXPECT_EQ(lost(disk.whole, *disk.stored()), 40u);
 }
 
 TEST(DataRepair, RebuildsACorruptWalFromItsReadableRecords) {
@@ -164,11 +164,11 @@ TEST(DataRepair, RebuildsACorruptWalFromItsReadableRecords) {
       disk.files.flip_bit(path, offset * 8);
       const std::string text = refuse_and_repair(disk);
       EXPECT_THAT(text, HasSubstr("Rebuilding the WAL"));
-      const auto held = disk.held();
-      ASSERT_TRUE(held);
+      const auto stored = disk.stored();
+      ASSERT_TRUE(stored);
       // Damage to one WAL write loses its single record of 20 messages. Only a corrupt file header
       // loses the entire file.
-      EXPECT_LE(lost(disk.whole, *held), offset < kWalBlock ? 40u : 20u) << path << " " << offset;
+      EXPECT_LE(lost(disk.whole, *stored), offset < kWalBlock ? 40u : 20u) << path << " " << offset;
       EXPECT_TRUE(disk.files.exists("/data/repair-now" + path.substr(5)));
     }
   }
@@ -189,7 +189,7 @@ TEST(DataRepair, KeepsTheRemainderOfATruncatedWalFile) {
     const std::string text = refuse_and_repair(disk);
     EXPECT_THAT(text, HasSubstr("1 truncated file"));
     // The truncation loses at most one WAL record, which holds 20 messages.
-    EXPECT_LE(lost(disk.whole, *disk.held()), 20u) << path;
+    EXPECT_LE(lost(disk.whole, *disk.stored()), 20u) << path;
   }
   EXPECT_GT(refused, 0u);
 }
@@ -204,7 +204,7 @@ TEST(DataRepair, RepairsACorruptWalAndCheckpointTogether) {
     }
   }
   refuse_and_repair(disk);
-  EXPECT_LE(lost(disk.whole, *disk.held()), 20u);
+  EXPECT_LE(lost(disk.whole, *disk.stored()), 20u);
 }
 
 TEST(DataRepair, CountsTheRedeliveriesThatAMissingIndexCauses) {
@@ -216,7 +216,7 @@ TEST(DataRepair, CountsTheRedeliveriesThatAMissingIndexCauses) {
     ASSERT_TRUE(node.checkpoint(ShardId{1}));
     ASSERT_TRUE(node.run(1, "S 1 10 19"));
     ASSERT_TRUE(node.checkpoint(ShardId{1}));
-    whole = *node.held();
+    whole = *node.stored();
     node.stop();
   }
   for (const std::string& path : files.paths()) {
@@ -228,7 +228,7 @@ TEST(DataRepair, CountsTheRedeliveriesThatAMissingIndexCauses) {
   EXPECT_THAT(done.text, HasSubstr("10 settled messages will be redelivered"));
   ModelNode node(files, 1 << 20);
   ASSERT_TRUE(node.opened().is_ok()) << node.opened().message();
-  EXPECT_EQ(count(*node.held()), 100u);
+  EXPECT_EQ(count(*node.stored()), 100u);
   EXPECT_EQ(count(whole), 90u);
 }
 
@@ -261,9 +261,9 @@ TEST(DataRepair, MayBeInterruptedAnywhereAndRunAgain) {
     if (finished) break;
     const Repaired again = repair(disk.files);
     ASSERT_TRUE(again.status.is_ok()) << nth << " " << again.status.message();
-    const auto held = disk.held();
-    ASSERT_TRUE(held) << nth << " " << disk.start().message() << "\n" << again.text;
-    ASSERT_LE(lost(disk.whole, *held), 20u) << nth << "\n" << again.text;
+    const auto stored = disk.stored();
+    ASSERT_TRUE(stored) << nth << " " << disk.start().message() << "\n" << again.text;
+    ASSERT_LE(lost(disk.whole, *stored), 20u) << nth << "\n" << again.text;
   }
 }
 
@@ -314,7 +314,7 @@ TEST(DataRepair, DiscardsACorruptCopyUnlessItsSourcesAreDeleted) {
     {
       ModelNode node(files, 4096, [&] { return static_cast<int>(random.below(3)); });
       workload.run(node, 100 + static_cast<int>(random.below(60)));
-      whole = *node.held();
+      whole = *node.stored();
     }
     files.kill_process();
     for (const std::string& path : files.paths()) {
@@ -328,9 +328,9 @@ TEST(DataRepair, DiscardsACorruptCopyUnlessItsSourcesAreDeleted) {
     ASSERT_TRUE(done.status.is_ok()) << done.status.message();
     ModelNode node(files, 4096);
     ASSERT_TRUE(node.opened().is_ok()) << "seed " << seed << " " << node.opened().message();
-    const auto held = node.held();
-    ASSERT_TRUE(held);
-    EXPECT_EQ(*held, whole) << "seed " << seed << "\n" << done.text;
+    const auto stored = node.stored();
+    ASSERT_TRUE(stored);
+    EXPECT_EQ(*stored, whole) << "seed " << seed << "\n" << done.text;
   }
   EXPECT_GT(refused, 3u);
 }
@@ -358,7 +358,7 @@ TEST(DataRepair, RefusesSwappedOrRenamedWalFiles) {
     EXPECT_EQ(disk.start().code(), Code::kCorruption);
     EXPECT_THAT(expect_repair_refused(disk.files), HasSubstr("expected at " + log[0]));
     move_misplaced_files_back(disk.files);
-    EXPECT_EQ(disk.held(), disk.whole);
+    EXPECT_EQ(disk.stored(), disk.whole);
   }
 }
 
@@ -369,7 +369,7 @@ TEST(DataRepair, RefusesADuplicatedWalFile) {
   EXPECT_EQ(disk.start().code(), Code::kCorruption);
   EXPECT_THAT(expect_repair_refused(disk.files), HasSubstr("expected at " + paths[0]));
   move_misplaced_files_back(disk.files);
-  EXPECT_EQ(disk.held(), disk.whole);
+  EXPECT_EQ(disk.stored(), disk.whole);
 }
 
 /// Crashes during a segment split, then corrupts the checkpoint and the source segment.
@@ -380,7 +380,7 @@ TEST(DataRepair, RecoversMessagesFromAnInterruptedSplit) {
     ModelNode node(files, 1 << 20);
     ASSERT_TRUE(node.run(1, "E 1 1 400"));
     ASSERT_TRUE(node.checkpoint(ShardId{1}));
-    whole = *node.held();
+    whole = *node.stored();
     node.stop();
   }
   const MemoryDisk::Image image = files.image();
@@ -433,10 +433,10 @@ TEST(DataRepair, RecoversMessagesFromAnInterruptedSplit) {
     EXPECT_TRUE(files.exists("/data/repair-now" + source.substr(5)));
     ModelNode node(files, 4096);
     ASSERT_TRUE(node.opened().is_ok()) << node.opened().message() << "\n" << done.text;
-    const auto held = node.held();
-    ASSERT_TRUE(held) << done.text;
+    const auto stored = node.stored();
+    ASSERT_TRUE(stored) << done.text;
     for (const auto& [sequence, body] : whole.at(1)) {
-      ASSERT_TRUE(held->at(1).contains(sequence)) << nth << " " << sequence << "\n" << done.text;
+      ASSERT_TRUE(stored->at(1).contains(sequence)) << nth << " " << sequence << "\n" << done.text;
     }
   }
   EXPECT_GT(tried, 2u);
@@ -468,9 +468,9 @@ TEST(DataRepair, BoundsTheLossAfterAnyFlippedMetadataBit) {
       disk.files.flip_bit(path, bit);
       refuse_and_repair(disk);
     }
-    const auto held = disk.held();
-    ASSERT_TRUE(held) << path << " bit " << bit;
-    ASSERT_LE(lost(disk.whole, *held), 40u) << path << " bit " << bit;
+    const auto stored = disk.stored();
+    ASSERT_TRUE(stored) << path << " bit " << bit;
+    ASSERT_LE(lost(disk.whole, *stored), 40u) << path << " bit " << bit;
   }
   EXPECT_GT(refused, 5u);
 }

@@ -145,11 +145,11 @@ TEST_P(MisplacedSegments, RepairRefusesAndMovingTheFilesBackLosesNothing) {
     EXPECT_TRUE(dry_run_recovery(killed.files, "/data").is_ok());
     ModelNode node(killed.files, 4096);
     ASSERT_TRUE(node.opened().is_ok()) << node.opened().message() << "\n" << done.text;
-    const auto held = node.held();
-    ASSERT_TRUE(held) << done.text;
-    EXPECT_EQ(lacks(*held, wanted), "") << done.text;
+    const auto stored = node.stored();
+    ASSERT_TRUE(stored) << done.text;
+    EXPECT_EQ(lacks(*stored, wanted), "") << done.text;
     if (checkpoints == "intact") {
-      EXPECT_EQ(*held, killed.held) << done.text;
+      EXPECT_EQ(*stored, killed.stored) << done.text;
       EXPECT_FALSE(done.totals.loss.any()) << done.text;
     }
   }
@@ -274,7 +274,7 @@ TEST(HiddenSegmentCopy, BlocksStartupUntilTheMisplacedFileIsRemoved) {
     EXPECT_FALSE(done.totals.loss.any()) << done.text;
     ModelNode node(killed.files, 4096);
     ASSERT_TRUE(node.opened().is_ok()) << node.opened().message() << "\n" << done.text;
-    EXPECT_EQ(*node.held(), killed.held) << done.text;
+    EXPECT_EQ(*node.stored(), killed.stored) << done.text;
   }
   EXPECT_EQ(hidden, enough);
 }

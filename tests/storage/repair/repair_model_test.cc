@@ -108,10 +108,10 @@ TEST_P(RepairModel, KeepsEverySurvivingMessage) {
     repaired += done.totals.repairs > 0;
     ModelNode node(killed.files, 4096);
     ASSERT_TRUE(node.opened().is_ok()) << node.opened().message() << "\n" << done.text;
-    const auto held = node.held();
-    ASSERT_TRUE(held) << done.text;
-    EXPECT_EQ(lacks(*held, wanted), "") << done.text;
-    const std::string lost = lacks(*held, killed.held);
+    const auto stored = node.stored();
+    ASSERT_TRUE(stored) << done.text;
+    EXPECT_EQ(lacks(*stored, wanted), "") << done.text;
+    const std::string lost = lacks(*stored, killed.stored);
     if (!lost.empty() && done.totals.repairs > 0) {
       EXPECT_TRUE(done.totals.loss.any() || checked.totals.lost_messages > 0)
           << "unreported loss:" << lost << "\n"
@@ -119,7 +119,7 @@ TEST_P(RepairModel, KeepsEverySurvivingMessage) {
     }
     if (GetParam() == "nothing") {
       EXPECT_EQ(done.text, "");
-      EXPECT_EQ(*held, killed.held);
+      EXPECT_EQ(*stored, killed.stored);
     }
   }
   EXPECT_GE(repaired, enough);

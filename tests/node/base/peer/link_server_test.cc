@@ -92,7 +92,7 @@ class LinkServerTest : public testing::Test {
     options.cluster = "c";
     options.node_id = "n1";
     options.incarnation = incarnation;
-    options.held_bytes = 4096;
+    options.deferred_bytes = 4096;
     network_.restart_server();
     server_ = std::make_unique<LinkServer>(options, network_, log_);
     server_->set_handler(handler_);

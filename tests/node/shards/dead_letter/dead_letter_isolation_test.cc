@@ -1,4 +1,4 @@
-// Tests that targets, queues and virtual hosts do not hold up each other's dead letters.
+// Tests that targets, queues and virtual hosts do not delay each other's dead letters.
 #include <gtest/gtest.h>
 
 #include <array>
@@ -65,7 +65,7 @@ class DeadLetterIsolation : public ::testing::Test {
   DeadLetterWorld world;
 };
 
-TEST_F(DeadLetterIsolation, FullTargetHoldsUpOnlyItsOwnLetters) {
+TEST_F(DeadLetterIsolation, FullTargetDelaysOnlyItsOwnLetters) {
   world.full = {2};
   const Bodies bodies = publish_mixed(400);
   world.run_until_idle();
@@ -79,7 +79,7 @@ TEST_F(DeadLetterIsolation, FullTargetHoldsUpOnlyItsOwnLetters) {
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
 }
 
-TEST_F(DeadLetterIsolation, SilentNodeHoldsUpOnlyItsOwnLetters) {
+TEST_F(DeadLetterIsolation, SilentNodeDelaysOnlyItsOwnLetters) {
   world.silent = {1};
   const Bodies bodies = publish_mixed(400);
   world.run_until_idle();
@@ -91,7 +91,7 @@ TEST_F(DeadLetterIsolation, SilentNodeHoldsUpOnlyItsOwnLetters) {
   EXPECT_EQ(world.drain(3).size(), 0u);
 }
 
-TEST_F(DeadLetterIsolation, UnroutableLetterHoldsUpNoOther) {
+TEST_F(DeadLetterIsolation, UnroutableLetterDelaysNoOther) {
   publish("nowhere", "x");
   publish("b", "y");
   world.run_until_idle(3);

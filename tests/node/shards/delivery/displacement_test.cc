@@ -33,8 +33,8 @@ class DisplacementTest : public MemoryDataCenterTest, public PolicySource {
   void catch_up(QueueId) override {}
   void describe(QueueId, v1::QueueDescription&) const override {}
 
-  /// Subscribes a displacing consumer, and returns its stamp, or 0 if it is refused.
-  std::int64_t displace(PeerId peer, std::uint64_t consumer, std::int64_t stamp = 0) {
+  /// Subscribes a displacing consumer, and returns its subscription time, or 0 if it is refused.
+  std::int64_t displace(PeerId peer, std::uint64_t consumer, std::int64_t subscribed_ms = 0) {
     v1::ConsumerCommand command;
     command.set_consumer(consumer);
     v1::Subscribe& terms = *command.mutable_subscribe();
@@ -42,7 +42,7 @@ class DisplacementTest : public MemoryDataCenterTest, public PolicySource {
     terms.set_exclusive(true);
     terms.set_displace(true);
     terms.set_reports_positions(true);
-    terms.set_subscribed_ms(stamp);
+    terms.set_subscribed_ms(subscribed_ms);
     center->on_consumer_command(peer, command);
     const std::int64_t given = output->events.back().second.subscribed().subscribed_ms();
     run_until_idle();
@@ -126,7 +126,7 @@ TEST_F(DisplacementTest, TheNewestConsumerWinsInEitherOrderOfReturn) {
   }
 }
 
-TEST_F(DisplacementTest, ANewConsumerWinsAgainstTheStampOfAFasterClock) {
+TEST_F(DisplacementTest, ANewConsumerWinsAgainstTheTimeOfAFasterClock) {
   constexpr std::int64_t kFuture = std::int64_t{1} << 50;
   start();
   displace(kSecond, 2);
@@ -146,7 +146,7 @@ TEST_F(DisplacementTest, ADisplacedConsumerCannotReturnAfterItsSuccessorHasLeft)
   EXPECT_EQ(displace(kRouter, 1, older), 0);
 }
 
-TEST_F(DisplacementTest, AMoveKeepsTheStamp) {
+TEST_F(DisplacementTest, AMoveKeepsTheSubscriptionTime) {
   start();
   center->follow_policies(*this);
   const std::int64_t older = displace(kRouter, 1);

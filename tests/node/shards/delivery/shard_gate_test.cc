@@ -137,7 +137,7 @@ TEST_F(ShardGateTest, AHandoverAndItsSuccessorSurviveAMove) {
   EXPECT_TRUE(output->deliveries.empty());
 }
 
-TEST_F(ShardGateTest, ACancelledActiveConsumerStaysFirstInLineUntilItSettles) {
+TEST_F(ShardGateTest, ACancelledActiveConsumerStaysTheFirstCandidateUntilItSettles) {
   subscribe(3, 1);
   subscribe(2, 1);
   unsubscribe(1, false);

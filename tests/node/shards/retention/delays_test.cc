@@ -78,7 +78,7 @@ class Delays : public MemoryDataCenterTest {
   }
 };
 
-TEST_F(Delays, MessageIsHeldUntilDue) {
+TEST_F(Delays, MessageWaitsUntilDue) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 2;
     declare(queue, durable);

@@ -29,7 +29,7 @@ TEST_F(ClientServerTest, RepliesToHelloWithTheSessionLimits) {
   EXPECT_FALSE(ok.server_version().empty());
 }
 
-TEST_F(ClientServerTest, StampsItsFramesWithTheClientsEpochAndItsOwnSequence) {
+TEST_F(ClientServerTest, MarksItsFramesWithTheClientsEpochAndItsOwnSequence) {
   TestClient client(*router, clients, "c1", 123);
   client.hello();
   create_queue("a", 0);

@@ -14,7 +14,7 @@ namespace segue::node {
 
 /// Keeps postponed subscriptions in their order of arrival, each with the later commands of its
 /// consumer. Reactor thread only.
-class HeldSubscriptions {
+class DeferredSubscriptions {
  public:
   using Commands = std::vector<std::pair<PeerId, v1::ConsumerCommand>>;
 
@@ -26,7 +26,7 @@ class HeldSubscriptions {
   Commands take(const std::function<bool(PeerId, const v1::ConsumerCommand&)>& selects);
 
  private:
-  std::list<Commands> held_;  // each consumer's commands, subscribe first
+  std::list<Commands> deferred_;  // each consumer's commands, subscribe first
   std::map<std::pair<PeerId, std::uint64_t>, Commands*> by_consumer_;
 };
 

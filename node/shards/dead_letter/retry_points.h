@@ -16,13 +16,13 @@ namespace segue::node {
 inline constexpr Duration kMinForwardBackoff = std::chrono::milliseconds(50);
 inline constexpr Duration kMaxForwardBackoff = std::chrono::seconds(1);
 
-/// Tracks the destinations that have missed some of a lane's dead letters. Each has a *hold*: the
-/// first dead-letter number that it may lack. The destination must receive that dead letter and all
-/// later ones in order, so one number suffices however many are waiting.
+/// Tracks the destinations that have missed some of a lane's dead letters. Each has a *retry
+/// point*: the first dead-letter number that it may lack. The destination must receive that dead
+/// letter and all later ones in order, so one number suffices however many are waiting.
 ///
-/// When their backoff has elapsed, holds share one retry cursor, which reads the waiting dead
-/// letters again. Reactor thread only.
-class DeadLetterHolds {
+/// When their backoff has elapsed, retry points share one retry cursor, which reads the waiting
+/// dead letters again. Reactor thread only.
+class RetryPoints {
  public:
   /// A target queue, or all queues of a shard if `queue` is 0.
   struct Destination {
@@ -37,16 +37,16 @@ class DeadLetterHolds {
 
   enum class Cause : std::uint8_t { kUnavailable, kFull, kUnroutable };
 
-  std::size_t size() const { return holds_.size(); }
-  bool contains(Destination destination) const { return holds_.contains(destination); }
-  /// Holds back dead letter `number` and all later ones from `destination` until a retry.
-  void hold(Destination destination, std::uint64_t number, Cause cause, TimePoint now);
+  std::size_t size() const { return points_.size(); }
+  bool contains(Destination destination) const { return points_.contains(destination); }
+  /// Defers dead letter `number` and all later ones for `destination` until a retry.
+  void defer(Destination destination, std::uint64_t number, Cause cause, TimePoint now);
   /// Returns true if dead letter `number` must wait, because it could overtake an earlier one.
   /// `retry` is true if the caller is the retry scan.
   bool blocks(Destination destination, std::uint64_t number, bool retry) const;
 
-  /// Marks holds as due if their backoff has elapsed or their shard has become available. Returns
-  /// true if there are dead letters to retry.
+  /// Marks retry points as due if their backoff has elapsed or their shard has become available.
+  /// Returns true if there are dead letters to retry.
   bool review(TimePoint now, const std::function<bool(ShardId)>& available);
   /// Moves the retry cursor to the first dead letter that should be retried. Returns false if there
   /// is none. The cursor can move backwards, so first finish sending the current dead letter to all
@@ -55,12 +55,13 @@ class DeadLetterHolds {
   std::uint64_t cursor() const { return cursor_; }
   /// Moves the retry cursor past dead letter `number`.
   void pass(std::uint64_t number);
-  /// Removes the holds that were being retried. Call when the retry has reached the head scan.
+  /// Removes the retry points that were being retried. Call when the retry has reached the head
+  /// scan.
   void release();
 
  private:
   enum class State : std::uint8_t { kBackoff, kDue, kRetrying };
-  struct Hold {
+  struct Point {
     std::uint64_t from = 0;
     std::uint64_t failed_at = 0;  // the value of `from` when the last backoff began
     TimePoint due_at{};
@@ -70,11 +71,11 @@ class DeadLetterHolds {
   };
 
   /// Returns the first dead-letter number that the destination may lack.
-  std::uint64_t position(const Hold& hold) const;
+  std::uint64_t position(const Point& point) const;
 
-  std::map<Destination, Hold> holds_;
+  std::map<Destination, Point> points_;
   std::uint64_t cursor_ = 0;
-  std::uint64_t passed_ = 0;  // dead letters passed since due holds last joined the retry
+  std::uint64_t passed_ = 0;  // dead letters passed since due retry points last joined the retry
   bool any_retrying_ = false;
   bool any_due_ = false;
   bool cursor_is_stale_ = false;

@@ -25,11 +25,11 @@ namespace segue::node {
 /// A scan reads the partition's messages, and remembers the newest one of each key. A key cannot
 /// finish while that message exists, so the scan is repeated only after one of them has left.
 /// Reactor thread only.
-class KeyCensus {
+class KeyScan {
  public:
   /// The references must outlive this object and its pending disk reads.
-  KeyCensus(const storage::MessageStore& disk, DamageDetector& damage, QueueTable& queues,
-            ShardTable& shards, const Subscriptions& subscriptions, const LoopTime& clock)
+  KeyScan(const storage::MessageStore& disk, DamageDetector& damage, QueueTable& queues,
+          ShardTable& shards, const Subscriptions& subscriptions, const LoopTime& clock)
       : disk_(disk),
         damage_(damage),
         queues_(queues),
@@ -41,7 +41,7 @@ class KeyCensus {
   /// other keys are durably settled. Returns null until a scan has found at most kMaxRemainingKeys.
   /// Call at every tick, or the partition is forgotten. The result is valid until the next tick.
   const std::vector<std::uint32_t>* keys_of(const Queue& partition, const KeySource& source);
-  void forget(QueueId partition) { censuses_.erase(partition); }
+  void forget(QueueId partition) { scans_.erase(partition); }
   /// Adds the key and the consumer of the oldest message, if the queue is a draining partition.
   void describe(const Queue& queue, v1::QueueDescription& description) const;
 
@@ -56,7 +56,7 @@ class KeyCensus {
     QueueId lane;
     NumberRange sequences;  // of the key's oldest and newest message in `lane`
   };
-  struct Census {
+  struct Scan {
     QueueId partition;
     KeySource source;
     bool is_wanted = true;
@@ -71,15 +71,15 @@ class KeyCensus {
     bool is_valid = false;  // true if a scan has ended without an error
     std::optional<std::vector<std::uint32_t>> result;
   };
-  using CensusPtr = std::shared_ptr<Census>;
+  using ScanPtr = std::shared_ptr<Scan>;
 
-  bool is_outdated(const Census& census) const;
-  void begin_scan(const CensusPtr& census, const Queue& partition);
-  void scan(const CensusPtr& census);
-  void read(const CensusPtr& census, const Lane& lane);
-  static void add_keys(Census& census, const Lane& lane, const std::vector<MessageRun>& runs);
-  void end_scan(Census& census, bool succeeded);
-  void await_sync(Census& census, const Queue& partition);
+  bool is_outdated(const Scan& scan) const;
+  void begin_scan(const ScanPtr& scan, const Queue& partition);
+  void step(const ScanPtr& scan);
+  void read(const ScanPtr& scan, const Lane& lane);
+  static void add_keys(Scan& scan, const Lane& lane, const std::vector<MessageRun>& runs);
+  void end_scan(Scan& scan, bool succeeded);
+  void await_sync(Scan& scan, const Queue& partition);
 
   const storage::MessageStore& disk_;
   DamageDetector& damage_;
@@ -87,8 +87,8 @@ class KeyCensus {
   ShardTable& shards_;
   const Subscriptions& subscriptions_;
   const LoopTime& clock_;
-  std::map<QueueId, CensusPtr> censuses_;
-  std::deque<std::weak_ptr<Census>> runnable_;  // the scans that are not waiting for the disk
+  std::map<QueueId, ScanPtr> scans_;
+  std::deque<std::weak_ptr<Scan>> runnable_;  // the scans that are not waiting for the disk
   std::size_t reads_ = 0;
 };
 

@@ -32,7 +32,7 @@ struct AwaitedKeys {
 /// The key of each message is not stored, so a run of any length costs one range. When a key is
 /// released, delivery checks the messages between its first and its last one again. Reactor thread
 /// only.
-class HeldMessages {
+class DeferredMessages {
  public:
   bool empty() const { return messages_.empty() && !awaited_; }
   const RangeSet& messages() const { return messages_; }
@@ -43,9 +43,9 @@ class HeldMessages {
 
   /// Replaces the awaited keys, and releases all others. Null releases every key.
   void await(std::shared_ptr<const AwaitedKeys> keys);
-  /// Holds a message of the awaited key `hash`. The message is new or from first_unchecked().
+  /// Defers a message of the awaited key `hash`. The message is new or from first_unchecked().
   void add(std::uint64_t sequence, std::uint32_t hash);
-  /// Holds messages whose keys are unknown, and must therefore be checked.
+  /// Defers messages whose keys are unknown, and must therefore be checked.
   void add_unchecked(NumberRange range);
   void remove(NumberRange range);
   /// Removes and returns the first run of messages within `range`, if there is one.
@@ -58,7 +58,7 @@ class HeldMessages {
   RangeSet messages_;
   /// May span other messages too, but always begins with one of `messages_`.
   RangeSet unchecked_;
-  std::map<std::uint32_t, NumberRange> spans_;  // each key's first and last held message
+  std::map<std::uint32_t, NumberRange> spans_;  // each key's first and last deferred message
 };
 
 }  // namespace segue::node

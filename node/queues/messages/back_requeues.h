@@ -9,12 +9,12 @@
 namespace segue::node {
 
 /// The messages that were requeued at the back of a queue, in the order of their requeues. Each
-/// waits behind the messages that the queue held at that time. Reactor thread only.
-class RequeueLine {
+/// waits behind the messages that the queue had at that time. Reactor thread only.
+class BackRequeues {
  public:
   bool empty() const { return messages_.empty(); }
   const RangeSet& messages() const { return messages_; }
-  /// Returns the first sequence that may not overtake the front of the line. Requires !empty().
+  /// Returns the first sequence that may not overtake the oldest requeue. Requires !empty().
   std::uint64_t position() const { return entries_.front().position; }
 
   /// Appends `range`, which waits behind the sequences below `position`.

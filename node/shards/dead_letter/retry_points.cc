@@ -1,4 +1,4 @@
-#include "node/shards/dead_letter/dead_letter_holds.h"
+#include "node/shards/dead_letter/retry_points.h"
 
 #include <algorithm>
 #include <utility>
@@ -7,21 +7,20 @@ namespace segue::node {
 
 namespace {
 
-/// The retry passes this many dead letters before newly due holds may rewind the cursor. Otherwise,
-/// targets that stay full could starve a target that has recovered.
+/// The retry passes this many dead letters before newly due retry points may rewind the cursor.
+/// Otherwise, targets that stay full could starve a target that has recovered.
 constexpr std::uint64_t kLettersBeforeRewind = 64;
-constexpr std::uint64_t kHoldWork = 4;
+constexpr std::uint64_t kRetryPointWork = 4;
 
 }  // namespace
 
-std::uint64_t DeadLetterHolds::position(const Hold& hold) const {
-  return hold.state == State::kRetrying ? std::max(hold.from, cursor_) : hold.from;
+std::uint64_t RetryPoints::position(const Point& point) const {
+  return point.state == State::kRetrying ? std::max(point.from, cursor_) : point.from;
 }
 
-void DeadLetterHolds::hold(Destination destination, std::uint64_t number, Cause cause,
-                           TimePoint now) {
-  const auto [at, added] = holds_.try_emplace(destination);
-  Hold& entry = at->second;
+void RetryPoints::defer(Destination destination, std::uint64_t number, Cause cause, TimePoint now) {
+  const auto [at, added] = points_.try_emplace(destination);
+  Point& entry = at->second;
   entry.from = added ? number : std::min(position(entry), number);
   if (entry.state != State::kRetrying) return;
   cursor_is_stale_ = cursor_is_stale_ || !added;
@@ -35,14 +34,14 @@ void DeadLetterHolds::hold(Destination destination, std::uint64_t number, Cause 
   entry.state = State::kBackoff;
 }
 
-bool DeadLetterHolds::blocks(Destination destination, std::uint64_t number, bool retry) const {
-  const auto at = holds_.find(destination);
-  if (at == holds_.end() || number < position(at->second)) return false;
+bool RetryPoints::blocks(Destination destination, std::uint64_t number, bool retry) const {
+  const auto at = points_.find(destination);
+  if (at == points_.end() || number < position(at->second)) return false;
   return !retry || at->second.state != State::kRetrying;
 }
 
-bool DeadLetterHolds::review(TimePoint now, const std::function<bool(ShardId)>& available) {
-  for (auto& [destination, entry] : holds_) {
+bool RetryPoints::review(TimePoint now, const std::function<bool(ShardId)>& available) {
+  for (auto& [destination, entry] : points_) {
     if (entry.state != State::kBackoff) continue;
     if (now >= entry.due_at ||
         (entry.cause == Cause::kUnavailable && available(destination.shard))) {
@@ -53,20 +52,20 @@ bool DeadLetterHolds::review(TimePoint now, const std::function<bool(ShardId)>& 
   return any_due_ || any_retrying_;
 }
 
-bool DeadLetterHolds::prepare_retry(RoutingBudget& budget) {
+bool RetryPoints::prepare_retry(RoutingBudget& budget) {
   if (std::exchange(cursor_is_stale_, false)) {
-    budget.spend(kHoldWork * holds_.size());
+    budget.spend(kRetryPointWork * points_.size());
     std::uint64_t lowest = UINT64_MAX;
-    for (const auto& [destination, entry] : holds_) {
+    for (const auto& [destination, entry] : points_) {
       if (entry.state == State::kRetrying) lowest = std::min(lowest, position(entry));
     }
     any_retrying_ = lowest != UINT64_MAX;
     if (any_retrying_) cursor_ = lowest;
   }
   if (!any_due_ || (any_retrying_ && passed_ < kLettersBeforeRewind)) return any_retrying_;
-  budget.spend(kHoldWork * holds_.size());
+  budget.spend(kRetryPointWork * points_.size());
   std::uint64_t lowest = UINT64_MAX;
-  for (auto& [destination, entry] : holds_) {
+  for (auto& [destination, entry] : points_) {
     if (entry.state == State::kBackoff) continue;
     entry.from = position(entry);
     entry.state = State::kRetrying;
@@ -79,13 +78,13 @@ bool DeadLetterHolds::prepare_retry(RoutingBudget& budget) {
   return true;
 }
 
-void DeadLetterHolds::pass(std::uint64_t number) {
+void RetryPoints::pass(std::uint64_t number) {
   cursor_ = number + 1;
   ++passed_;
 }
 
-void DeadLetterHolds::release() {
-  std::erase_if(holds_, [](const auto& entry) { return entry.second.state == State::kRetrying; });
+void RetryPoints::release() {
+  std::erase_if(points_, [](const auto& entry) { return entry.second.state == State::kRetrying; });
   any_retrying_ = false;
 }
 

@@ -1,4 +1,4 @@
-#include "node/queues/messages/held_messages.h"
+#include "node/queues/messages/deferred_messages.h"
 
 #include <utility>
 
@@ -6,16 +6,16 @@
 
 namespace segue::node {
 
-std::optional<NumberRange> HeldMessages::first_unchecked() const {
+std::optional<NumberRange> DeferredMessages::first_unchecked() const {
   if (unchecked_.empty()) return std::nullopt;
   const NumberRange span = unchecked_.front();
-  NumberRange held;
-  const bool found = messages_.find_from(span.first, &held);
-  SEGUE_CHECK(found && held.first <= span.first);
-  return NumberRange{span.first, std::min(span.last, held.last)};
+  NumberRange deferred;
+  const bool found = messages_.find_from(span.first, &deferred);
+  SEGUE_CHECK(found && deferred.first <= span.first);
+  return NumberRange{span.first, std::min(span.last, deferred.last)};
 }
 
-void HeldMessages::await(std::shared_ptr<const AwaitedKeys> keys) {
+void DeferredMessages::await(std::shared_ptr<const AwaitedKeys> keys) {
   awaited_ = std::move(keys);
   for (auto at = spans_.begin(); at != spans_.end();) {
     const bool is_released = !awaited_ || !awaited_->contains(at->first);
@@ -25,7 +25,7 @@ void HeldMessages::await(std::shared_ptr<const AwaitedKeys> keys) {
   trim_unchecked();
 }
 
-void HeldMessages::add(std::uint64_t sequence, std::uint32_t hash) {
+void DeferredMessages::add(std::uint64_t sequence, std::uint32_t hash) {
   const NumberRange message{sequence, sequence};
   messages_.add(message);
   NumberRange& span = spans_.try_emplace(hash, message).first->second;
@@ -34,18 +34,18 @@ void HeldMessages::add(std::uint64_t sequence, std::uint32_t hash) {
   trim_unchecked();
 }
 
-void HeldMessages::add_unchecked(NumberRange range) {
+void DeferredMessages::add_unchecked(NumberRange range) {
   messages_.add(range);
   unchecked_.add(range);
 }
 
-void HeldMessages::remove(NumberRange range) {
+void DeferredMessages::remove(NumberRange range) {
   if (messages_.empty()) return;
   messages_.remove(range);
   trim_unchecked();
 }
 
-std::optional<NumberRange> HeldMessages::extract(NumberRange range) {
+std::optional<NumberRange> DeferredMessages::extract(NumberRange range) {
   NumberRange found;
   if (!messages_.find_from(range.first, &found) || found.first > range.last) return std::nullopt;
   found = {std::max(found.first, range.first), std::min(found.last, range.last)};
@@ -53,12 +53,12 @@ std::optional<NumberRange> HeldMessages::extract(NumberRange range) {
   return found;
 }
 
-void HeldMessages::trim_unchecked() {
+void DeferredMessages::trim_unchecked() {
   while (!unchecked_.empty()) {
-    NumberRange held;
-    if (!messages_.find_from(unchecked_.front().first, &held)) return unchecked_.clear();
-    if (held.first <= unchecked_.front().first) return;
-    unchecked_.remove_below(held.first);
+    NumberRange deferred;
+    if (!messages_.find_from(unchecked_.front().first, &deferred)) return unchecked_.clear();
+    if (deferred.first <= unchecked_.front().first) return;
+    unchecked_.remove_below(deferred.first);
   }
 }
 

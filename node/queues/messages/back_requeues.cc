@@ -1,4 +1,4 @@
-#include "node/queues/messages/requeue_line.h"
+#include "node/queues/messages/back_requeues.h"
 
 #include <algorithm>
 
@@ -6,7 +6,7 @@
 
 namespace segue::node {
 
-void RequeueLine::push(NumberRange range, std::uint64_t position) {
+void BackRequeues::push(NumberRange range, std::uint64_t position) {
   messages_.add(range);
   Entry* last = entries_.empty() ? nullptr : &entries_.back();
   if (last != nullptr && last->position == position && last->range.last + 1 == range.first) {
@@ -16,7 +16,7 @@ void RequeueLine::push(NumberRange range, std::uint64_t position) {
   }
 }
 
-NumberRange RequeueLine::pop() {
+NumberRange BackRequeues::pop() {
   SEGUE_CHECK(!empty());
   NumberRange& front = entries_.front().range;
   const NumberRange popped = *first_in(front);
@@ -26,7 +26,7 @@ NumberRange RequeueLine::pop() {
   return popped;
 }
 
-std::optional<NumberRange> RequeueLine::extract(NumberRange range) {
+std::optional<NumberRange> BackRequeues::extract(NumberRange range) {
   const std::optional<NumberRange> found = first_in(range);
   if (!found) return found;
   messages_.remove(*found);
@@ -34,7 +34,7 @@ std::optional<NumberRange> RequeueLine::extract(NumberRange range) {
   return found;
 }
 
-std::optional<NumberRange> RequeueLine::first_in(NumberRange range) const {
+std::optional<NumberRange> BackRequeues::first_in(NumberRange range) const {
   NumberRange found;
   if (range.first > range.last || !messages_.find_from(range.first, &found) ||
       found.first > range.last) {
@@ -43,7 +43,7 @@ std::optional<NumberRange> RequeueLine::first_in(NumberRange range) const {
   return NumberRange{std::max(found.first, range.first), std::min(found.last, range.last)};
 }
 
-void RequeueLine::drop_finished() {
+void BackRequeues::drop_finished() {
   while (!entries_.empty() && !first_in(entries_.front().range)) entries_.pop_front();
 }
 

@@ -7,11 +7,11 @@ namespace {
 using Bodies = std::vector<std::string>;
 
 /// A freshly started node in a cluster with two routers.
-class HeldSubscriptionsTest : public MemoryDataCenterTest {
+class DeferredSubscriptionsTest : public MemoryDataCenterTest {
  protected:
   static constexpr PeerId kOther{2};
 
-  HeldSubscriptionsTest() {
+  DeferredSubscriptionsTest() {
     options.routers = 2;
     declare(1);
     v1::QueueDefinition single = define(2);
@@ -53,21 +53,21 @@ class HeldSubscriptionsTest : public MemoryDataCenterTest {
   }
 };
 
-TEST_F(HeldSubscriptionsTest, ExclusiveConsumerKeepsQueueIfItsRouterReconnectsLast) {
+TEST_F(DeferredSubscriptionsTest, ExclusiveConsumerKeepsQueueIfItsRouterReconnectsLast) {
   subscribe_since(kOther, 5, 1, 0);
   subscribe_since(kOther, 6, 1, 0, true);
   center->on_consumers_resumed(kOther);
   EXPECT_EQ(reply_to(kOther, 5) + reply_to(kOther, 6), "");
   subscribe_since(kRouter, 1, 1, 1000, true);
-  EXPECT_EQ(reply_to(kRouter, 1), "subscribed") << "a restored consumer is not held";
+  EXPECT_EQ(reply_to(kRouter, 1), "subscribed") << "a restored consumer is not deferred";
   center->on_consumers_resumed(kRouter);
   EXPECT_EQ(reply_to(kOther, 5), "403");
   EXPECT_EQ(reply_to(kOther, 6), "403");
   subscribe_since(kOther, 7, 1, 0);
-  EXPECT_EQ(reply_to(kOther, 7), "403") << "the hold period is over";
+  EXPECT_EQ(reply_to(kOther, 7), "403") << "the wait is over";
 }
 
-TEST_F(HeldSubscriptionsTest, OldestSubscriptionBecomesSingleActiveConsumer) {
+TEST_F(DeferredSubscriptionsTest, OldestSubscriptionBecomesSingleActiveConsumer) {
   subscribe_since(kOther, 5, 2, 0);
   subscribe_since(kOther, 6, 2, 2000);
   center->on_consumers_resumed(kOther);
@@ -88,7 +88,7 @@ TEST_F(HeldSubscriptionsTest, OldestSubscriptionBecomesSingleActiveConsumer) {
   }
 }
 
-TEST_F(HeldSubscriptionsTest, WaitForMissingRouterTimesOut) {
+TEST_F(DeferredSubscriptionsTest, WaitForMissingRouterTimesOut) {
   subscribe_since(kOther, 5, 1, 0);
   subscribe_since(kOther, 6, 2, 1000);
   center->on_consumers_resumed(kOther);
@@ -101,7 +101,7 @@ TEST_F(HeldSubscriptionsTest, WaitForMissingRouterTimesOut) {
   EXPECT_EQ(take_bodies(6, kOther), numbered(1));
 }
 
-TEST_F(HeldSubscriptionsTest, TheLatestActiveConsumerPrecedesOlderOnes) {
+TEST_F(DeferredSubscriptionsTest, TheLatestActiveConsumerPrecedesOlderOnes) {
   subscribe_since(kOther, 5, 2, 1000);
   subscribe_since(kRouter, 1, 2, 3000, false, 5000);
   subscribe_since(kOther, 6, 2, 2000, false, 4000);
@@ -110,14 +110,14 @@ TEST_F(HeldSubscriptionsTest, TheLatestActiveConsumerPrecedesOlderOnes) {
   EXPECT_EQ(take_bodies(1), numbered(1));
 }
 
-TEST_F(HeldSubscriptionsTest, AShardThatTheRouterHasYetToJoinKeepsWaiting) {
+TEST_F(DeferredSubscriptionsTest, AShardThatTheRouterHasYetToJoinKeepsWaiting) {
   subscribe_since(kOther, 5, 1, 0);
   center->on_consumers_resumed(kOther);
   center->on_consumers_resumed(kRouter, std::vector<std::uint32_t>{kShard});
   EXPECT_EQ(reply_to(kOther, 5), "");
 }
 
-TEST_F(HeldSubscriptionsTest, ALostLinkHoldsOnlyWhatWouldDisplaceItsConsumers) {
+TEST_F(DeferredSubscriptionsTest, ALostLinkDefersOnlyWhatWouldDisplaceItsConsumers) {
   resume_all();
   tick(AwaitedRouters::kMaxWait);
   subscribe_since(kRouter, 1, 1, 0);
@@ -136,7 +136,7 @@ TEST_F(HeldSubscriptionsTest, ALostLinkHoldsOnlyWhatWouldDisplaceItsConsumers) {
   EXPECT_EQ(take_bodies(7, kOther), numbered(1));
 }
 
-TEST_F(HeldSubscriptionsTest, NothingWaitsForARouterThatHasLeft) {
+TEST_F(DeferredSubscriptionsTest, NothingWaitsForARouterThatHasLeft) {
   resume_all();
   subscribe_since(kRouter, 1, 1, 0, true);
   center->on_peer_lost(kRouter, LinkEnding::kLeft);
@@ -144,7 +144,7 @@ TEST_F(HeldSubscriptionsTest, NothingWaitsForARouterThatHasLeft) {
   EXPECT_EQ(reply_to(kOther, 5), "subscribed");
 }
 
-TEST_F(HeldSubscriptionsTest, CommandsApplyToHeldSubscriptions) {
+TEST_F(DeferredSubscriptionsTest, CommandsApplyToDeferredSubscriptions) {
   subscribe_since(kOther, 5, 1, 0, true);
   subscribe_since(kOther, 6, 1, 0);
   unsubscribe(5, false, kOther);
@@ -159,7 +159,7 @@ TEST_F(HeldSubscriptionsTest, CommandsApplyToHeldSubscriptions) {
   EXPECT_EQ(take_bodies(6, kOther), numbered(1));
 }
 
-TEST_F(HeldSubscriptionsTest, MissingQueueFailsImmediately) {
+TEST_F(DeferredSubscriptionsTest, MissingQueueFailsImmediately) {
   subscribe_since(kOther, 5, 99, 0);
   EXPECT_EQ(reply_to(kOther, 5), "404");
 }

@@ -18,16 +18,16 @@ struct LogPosition {
   auto operator<=>(const LogPosition&) const = default;
 };
 
-/// The start of each command in a replicated log. See ShardCommand.stamp in shard_log.proto.
-struct EntryStamp {
+/// The start of each command in a replicated log. See ShardCommand.header in shard_log.proto.
+struct EntryHeader {
   LogPosition position;
   std::uint64_t committed = 0;
   std::uint64_t catalog_index = 0;
 
   /// Returns the bytes to put before a serialized ShardCommand.
   std::string encode() const;
-  /// Returns nullopt unless `command` starts with a valid stamp. Does not read the rest.
-  static std::optional<EntryStamp> read(std::string_view command);
+  /// Returns nullopt unless `command` starts with a valid header. Does not read the rest.
+  static std::optional<EntryHeader> read(std::string_view command);
 };
 
 }  // namespace segue::node
