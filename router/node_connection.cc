@@ -25,9 +25,9 @@ NodeConnection::NodeConnection(NodeLink::Options options, const LinkConnector& c
 bool NodeConnection::poll(TimePoint now) {
   if (link_.is_up() && now - noted_at_ >= kSendTimeResolution) note_send_time();
   check_for_pause();
-  release_held();  // the link may have ended since the previous call, and is about to reconnect
+  pass_on_deferred();  // the link may have ended since the previous call, and is about to reconnect
   const bool more = link_.poll(now);
-  release_held();
+  pass_on_deferred();
   return more;
 }
 
@@ -44,16 +44,16 @@ void NodeConnection::check_for_pause() {
   send(std::move(frame), {});
 }
 
-void NodeConnection::release_held() {
+void NodeConnection::pass_on_deferred() {
   if (awaited_frame_ == 0 && std::exchange(may_have_failed_over_, false) &&
-      std::ranges::any_of(held_, carries_messages, &decltype(held_)::value_type::first)) {
+      std::ranges::any_of(deferred_, carries_messages, &decltype(deferred_)::value_type::first)) {
     // The node was paused too, as on a shared machine, so its answer does not prove that it leads.
     reset(Status(Code::kShardUnavailable,
                  "this router was paused, and the node's deliveries may be out of date"));
   }
-  while (!held_.empty() && awaited_frame_ == 0) {
-    auto [frame, bodies] = std::move(held_.front());
-    held_.pop_front();
+  while (!deferred_.empty() && awaited_frame_ == 0) {
+    auto [frame, bodies] = std::move(deferred_.front());
+    deferred_.pop_front();
     pass_on(frame, bodies);
     check_for_pause();
   }
@@ -83,7 +83,7 @@ void NodeConnection::on_up(const v1::PeerHelloOk& hello) {
 
 void NodeConnection::on_down(const Status& /*reason*/) {
   awaited_frame_ = 0;
-  if (held_.empty()) return router_.on_node_down(link_.node_id(), link_.why_down());
+  if (deferred_.empty()) return router_.on_node_down(link_.node_id(), link_.why_down());
   // The held frames may have confirms, and messages that will not be delivered again. The next
   // poll() passes them on, because the router may be the caller of this function.
   router_.on_link_expired(link_.node_id());
@@ -102,14 +102,14 @@ void NodeConnection::on_frame(v1::NodeFrame& frame, SharedBytes bodies) {
   check_for_pause();
   if (!link_.is_up()) return;  // the heartbeat could not be sent
   if (frame.link().acknowledged() >= awaited_frame_) awaited_frame_ = 0;
-  if (awaited_frame_ == 0 && held_.empty()) return pass_on(frame, bodies);
-  held_.emplace_back(frame, std::move(bodies));
+  if (awaited_frame_ == 0 && deferred_.empty()) return pass_on(frame, bodies);
+  deferred_.emplace_back(frame, std::move(bodies));
 }
 
 void NodeConnection::pass_on(v1::NodeFrame& frame, const SharedBytes& bodies) {
   const Status status = router_.on_node_frame(link_.node_id(), frame, bodies);
   if (status) return;
-  held_.clear();
+  deferred_.clear();
   reset(status);
 }
 

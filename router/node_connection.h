@@ -20,7 +20,7 @@ namespace segue::router {
 /// link. Runs on the event loop thread.
 ///
 /// After a pause of the router, the node may have dropped the link and requeued the deliveries that
-/// wait in the socket. Incoming frames are then held back until the node acknowledges a later
+/// wait in the socket. Incoming frames are then deferred until the node acknowledges a later
 /// frame, or the link ends (docs/decisions/0073).
 class NodeConnection final : public NodeChannel, private NodeLink::Events {
  public:
@@ -47,10 +47,10 @@ class NodeConnection final : public NodeChannel, private NodeLink::Events {
   };
 
   void note_send_time();
-  /// Starts to hold frames back if the previous call was too long ago.
+  /// Starts to defer frames if the previous call was too long ago.
   void check_for_pause();
-  /// Passes the held frames on, once it is known whether the link has survived the pause.
-  void release_held();
+  /// Passes the deferred frames on, once it is known whether the link has survived the pause.
+  void pass_on_deferred();
   void pass_on(v1::NodeFrame& frame, const SharedBytes& bodies);
   void on_up(const v1::PeerHelloOk& hello) override;
   void on_down(const Status& reason) override;
@@ -69,8 +69,8 @@ class NodeConnection final : public NodeChannel, private NodeLink::Events {
   /// The first frame that was sent after a pause, or 0 once the node has acknowledged it.
   std::uint64_t awaited_frame_ = 0;
   bool may_have_failed_over_ = false;  // during that pause
-  std::deque<std::pair<v1::NodeFrame, SharedBytes>> held_;
-  bool must_report_down_ = false;  // after `held_` has been passed on
+  std::deque<std::pair<v1::NodeFrame, SharedBytes>> deferred_;
+  bool must_report_down_ = false;  // after `deferred_` has been passed on
 };
 
 }  // namespace segue::router

@@ -231,7 +231,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
 
   void renew_catalog_lease() {
     follower.renew_lease();
-    publish.queues().release_held();
+    publish.queues().resume_deferred();
   }
 
   std::function<void()> members_listener = [] {};
@@ -586,7 +586,7 @@ bool Router::drained() const {
   const auto is_drained = [](const auto& protocol) { return protocol.second->drained(); };
   if (!std::ranges::all_of(parts.wire.protocols(), is_drained)) return false;
   if (parts.publish.shards().in_flight() == 0 && parts.publish.queues().drained()) return true;
-  // The clients that are leaving may still publish, which must not hold up the others.
+  // The clients that are leaving may still publish, which must not delay the others.
   bool has_unconfirmed = false;
   parts.sessions.for_each_active([&](const Session& session) {
     has_unconfirmed |= !session.is_leaving() && session.ledger()->unconfirmed() > 0;

@@ -39,7 +39,7 @@ namespace {
 // Limits the client frames read per loop iteration. A higher limit produces larger batches for the
 // nodes, but adds latency.
 constexpr int kMaxClientFramesPerIteration = 64;
-// Also limits their time, so that expensive requests do not hold up confirms and deliveries.
+// Also limits their time, so that expensive requests do not delay confirms and deliveries.
 constexpr Duration kClientTimePerIteration = std::chrono::milliseconds(5);
 constexpr Duration kTick = std::chrono::milliseconds(50);
 // Approximate memory per client connection, mostly ZeroMQ buffers.

@@ -85,7 +85,7 @@ void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
   subscription.in_snapshot = feed.snapshot() && !feed.snapshot_end();
   if (!tracker_.is_stale(node)) apply_feed(node, feed, subscription);
   if (!subscription.in_snapshot) subscription.snapshot.reset();
-  // Acknowledge every node's feed, or a former leader would withhold its last replies.
+  // Acknowledge every node's feed, or a former leader would keep deferring its last replies.
   node.outbox.catalog_applied(view_.index());
 }
 

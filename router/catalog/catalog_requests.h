@@ -64,7 +64,7 @@ class CatalogRequests {
   };
 
   TimePoint leader_deadline() const;
-  /// Resets the link to a replaced leader that holds up the oldest operation.
+  /// Resets the link to a replaced leader that blocks the oldest operation.
   void abandon_former_leader(const Node& leader);
   void send_to(Node& leader, Pending& pending);
   /// Takes `pending` from a node that is down or no longer leads, to wait for the next leader.

@@ -295,11 +295,12 @@ std::uint64_t SessionCore::request(Session& session, v1::Request& request) {
   }
   PublishQueues& queues = paths_.publish.queues();
   const std::uint64_t end_seq = session.ledger()->received_end();
-  if (queues.holds_operations(session)) {
+  if (queues.defers_operations(session)) {
     const std::size_t bytes = request.SpaceUsedLong();
-    queues.defer(session, bytes, [this, &session, end_seq, held = std::move(request)]() mutable {
-      paths_.request.on_request(session, held, end_seq);
-    });
+    queues.defer(session, bytes,
+                 [this, &session, end_seq, deferred = std::move(request)]() mutable {
+                   paths_.request.on_request(session, deferred, end_seq);
+                 });
     return 0;
   }
   const RoutingBudget& budget = paths_.publish.budget();
@@ -312,7 +313,7 @@ std::uint64_t SessionCore::request(Session& session, v1::Request& request) {
 
 void SessionCore::settle(Session& session, const v1::Settle& settle) {
   PublishQueues& queues = paths_.publish.queues();
-  if (!queues.holds_operations(session)) return paths_.delivery.on_settle(session, settle);
+  if (!queues.defers_operations(session)) return paths_.delivery.on_settle(session, settle);
   queues.defer(session, settle.SpaceUsedLong(),
                [this, &session, settle] { paths_.delivery.on_settle(session, settle); });
 }
@@ -322,7 +323,7 @@ void SessionCore::share_prefetch(Session& session, std::uint32_t channel, std::u
     paths_.delivery.share_prefetch(session, channel, count);
   };
   PublishQueues& queues = paths_.publish.queues();
-  if (!queues.holds_operations(session)) return apply();
+  if (!queues.defers_operations(session)) return apply();
   queues.defer(session, sizeof apply, apply);
 }
 

@@ -676,7 +676,7 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
       // Deliveries can overtake this event.
       if (role.has_offset() && !terms.stream().resumes()) continue_at(role.offset(), *subscription);
       if (terms.subscribed_ms() == 0) terms.set_subscribed_ms(time_.wall_ms);
-      // Any partition can accept a consumer, so that one that is down does not hold up the others.
+      // Any partition can accept a consumer, so that one that is down does not delay the others.
       subscribed(*subscription->consumer);
     }
   }

@@ -21,7 +21,7 @@ namespace segue::router {
 ///
 /// A session fetches large messages one at a time, and only while its client reads them. Its other
 /// Gets ask for a small message, and wait here if the node has a large one instead. They must not
-/// wait on the node, where they would hold up the queue's other clients. Not thread-safe.
+/// wait on the node, where they would delay the queue's other clients. Not thread-safe.
 class GetPath {
  public:
   /// `next_id` is the counter from which all subscriptions take their ids. The references must

@@ -180,7 +180,7 @@ void Authenticator::serve_waiting() {
       case LoginCache::Verdict::kWrong:
         record_other_failure(attempt.credentials);
         attempt.state = Attempt::State::kRepeated;
-        // Space these refusals like others, so that retries slow down, but hold up nobody else.
+        // Space these refusals like others, so that retries slow down, but delay nobody else.
         last_repeat_at_ =
             std::min(std::max(last_repeat_at_, time_.now) + LoginQueue::kPauseAfterFailure,
                      time_.now + kMaxRepeatedFailureDelay);

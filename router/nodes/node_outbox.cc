@@ -32,7 +32,7 @@ bool may_reorder(Kind a, Kind b) {
 NodeOutbox::Frame& NodeOutbox::frame_for(Kind kind, std::size_t bytes,
                                          CatalogIndex required_index) {
   if (kind != Kind::kPublishes && kind != Kind::kSettles) release_settles();
-  held_until_.reset();
+  deferred_until_.reset();
   Frame* found = nullptr;
   for (auto frame = frames_.rbegin(); frame != frames_.rend(); ++frame) {
     const Kind queued_kind = frame->frame.body_case();
@@ -61,8 +61,9 @@ void NodeOutbox::publish(const v1::ShardPublish& publish, const SharedBytes& bod
   frame.sealed = own_frame;
 }
 
-void NodeOutbox::hold_until(TimePoint time) {
-  if (frames_.size() == 1 && frames_[0].frame.publishes().publishes_size() == 1) held_until_ = time;
+void NodeOutbox::defer_until(TimePoint time) {
+  if (frames_.size() == 1 && frames_[0].frame.publishes().publishes_size() == 1)
+    deferred_until_ = time;
 }
 
 void NodeOutbox::consumer_command(v1::ConsumerCommand command, CatalogIndex required_index) {
@@ -109,8 +110,8 @@ void NodeOutbox::release_settles() {
 }
 
 bool NodeOutbox::release_due(TimePoint now) {
-  if (held_until_ && now < *held_until_ && frames_.size() == 1) return false;
-  held_until_.reset();
+  if (deferred_until_ && now < *deferred_until_ && frames_.size() == 1) return false;
+  deferred_until_.reset();
   if (waiting_.empty()) return !empty();
   if (!waiting_since_) waiting_since_ = now;
   if (now >= *waiting_since_ + (empty() ? kMaxSettleDelay : kMinSettleDelay)) release_settles();
@@ -118,7 +119,7 @@ bool NodeOutbox::release_due(TimePoint now) {
 }
 
 TimePoint NodeOutbox::next_timer() const {
-  if (held_until_) return *held_until_;
+  if (deferred_until_) return *deferred_until_;
   return waiting_since_ ? *waiting_since_ + kMaxSettleDelay : TimePoint::max();
 }
 

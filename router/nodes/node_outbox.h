@@ -25,7 +25,7 @@ class NodeOutbox {
                CatalogIndex required_index, std::uint64_t pairs = 0);
   /// Delays the flush until `time` or until more output is queued. Does nothing unless exactly one
   /// publish is queued.
-  void hold_until(TimePoint time);
+  void defer_until(TimePoint time);
   void consumer_command(v1::ConsumerCommand command, CatalogIndex required_index = {});
   /// Notifies the node that the router has resubscribed its consumers, except on `pending` shards.
   void consumers_resumed(const std::vector<ShardId>& pending);
@@ -66,7 +66,7 @@ class NodeOutbox {
   void release_settles();
 
   std::vector<Frame> frames_;
-  std::optional<TimePoint> held_until_;
+  std::optional<TimePoint> deferred_until_;
   std::vector<v1::PeerSettle> waiting_;
   std::uint64_t waiting_deliveries_ = 0;
   std::optional<TimePoint> waiting_since_;

@@ -69,21 +69,21 @@ void ShardRoutes::send(const ShardRoute& route, v1::ConsumerCommand command,
   if (route.usable())
     return route.node->outbox.consumer_command(std::move(command), required_index);
   Entry& entry = routes_.at(route.shard);
-  hold(entry, entry.held, std::move(command));
+  defer(entry, entry.deferred, std::move(command));
 }
 
 void ShardRoutes::send(const ShardRoute& route, v1::PeerSettle settle, std::uint64_t max_waiting) {
   settle.set_shard(route.shard.value);
   if (route.usable()) return route.node->outbox.settle(std::move(settle), max_waiting);
   Entry& entry = routes_.at(route.shard);
-  hold(entry, entry.held, std::move(settle));
+  defer(entry, entry.deferred, std::move(settle));
 }
 
 bool ShardRoutes::take_returned(const Node& node, const v1::ConsumerEvent& event) {
   const auto take = [&](const auto& item) {
     if (Entry* route = find(node, item.shard())) {
       on_not_leader(*route);
-      hold(*route, route->returned, item);
+      defer(*route, route->returned, item);
     }
     return true;
   };
@@ -91,22 +91,22 @@ bool ShardRoutes::take_returned(const Node& node, const v1::ConsumerEvent& event
   return event.has_returned_settle() && take(event.returned_settle());
 }
 
-void ShardRoutes::hold(Entry& route, std::vector<Item>& items, Item item) {
+void ShardRoutes::defer(Entry& route, std::vector<Item>& items, Item item) {
   if (!route.paused() || route.link_id == 0) return;
   const std::uint64_t bytes =
-      sizeof item + std::visit([](const auto& held) { return held.SpaceUsedLong(); }, item);
-  route.held_bytes += bytes;
-  held_bytes_ += bytes;
+      sizeof item + std::visit([](const auto& one) { return one.SpaceUsedLong(); }, item);
+  route.deferred_bytes += bytes;
+  deferred_bytes_ += bytes;
   items.push_back(std::move(item));
-  if (held_bytes_ <= max_held_bytes_) return;
-  clear_held(route);
+  if (deferred_bytes_ <= max_deferred_bytes_) return;
+  clear_deferred(route);
   route.link_id = 0;
 }
 
-void ShardRoutes::clear_held(Entry& route) {
-  held_bytes_ -= std::exchange(route.held_bytes, 0);
+void ShardRoutes::clear_deferred(Entry& route) {
+  deferred_bytes_ -= std::exchange(route.deferred_bytes, 0);
   route.returned = std::vector<Item>();
-  route.held = std::vector<Item>();
+  route.deferred = std::vector<Item>();
 }
 
 // ---- changing the leader
@@ -177,7 +177,7 @@ void ShardRoutes::switch_node(Entry& route) {
   route.phase = ShardRoute::Phase::kJoining;
   listener_.on_route_switched(route);
   if (route.node->up) return request(route, v1::ShardAttach::STEP_JOIN);
-  clear_held(route);
+  clear_deferred(route);
   route.link_id = 0;
   listener_.on_consumers_lost(route);
 }
@@ -203,14 +203,14 @@ void ShardRoutes::on_joined(Entry& route, bool consumers_kept) {
     return;
   }
   route.link_id = route.node->hello.link_id();
-  if (!consumers_kept) clear_held(route);
+  if (!consumers_kept) clear_deferred(route);
   if (staying) route.phase = ShardRoute::Phase::kOpen;
   if (!consumers_kept) listener_.on_consumers_lost(route);
   if (staying) open(route);
 }
 
 void ShardRoutes::open(Entry& route) {
-  for (std::vector<Item>* items : {&route.returned, &route.held}) {
+  for (std::vector<Item>* items : {&route.returned, &route.deferred}) {
     for (Item& item : *items) {
       if (auto* command = std::get_if<v1::ConsumerCommand>(&item)) {
         const CatalogIndex required = command->has_subscribe() ? catalog_.index() : CatalogIndex();
@@ -220,7 +220,7 @@ void ShardRoutes::open(Entry& route) {
       }
     }
   }
-  clear_held(route);
+  clear_deferred(route);
   request(route, v1::ShardAttach::STEP_RESUME);
   listener_.on_route_opened(route);
 }
@@ -237,7 +237,7 @@ void ShardRoutes::on_node_up(Node& node) {
 void ShardRoutes::on_node_down(const Node& node) {
   for (auto& [shard, route] : routes_) {
     if (route.node != &node) continue;
-    clear_held(route);
+    clear_deferred(route);
     route.link_id = 0;
     if (route.phase == ShardRoute::Phase::kLeaving) switch_node(route);
   }

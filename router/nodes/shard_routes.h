@@ -57,13 +57,13 @@ class ShardRoutes {
     virtual void on_route_opened(const ShardRoute& route) = 0;
   };
 
-  /// `max_held_bytes` limits the waiting commands and settles of all routes. A route that exceeds
-  /// it gives up its subscriptions, as after a link failure. The references must outlive this
-  /// object.
-  ShardRoutes(std::uint64_t max_held_bytes, const CatalogState& catalog,
+  /// `max_deferred_bytes` limits the waiting commands and settles of all routes. A route that
+  /// exceeds it gives up its subscriptions, as after a link failure. The references must outlive
+  /// this object.
+  ShardRoutes(std::uint64_t max_deferred_bytes, const CatalogState& catalog,
               const ShardLeaders& leaders, NodeTable& nodes, const LoopTime& time,
               Listener& listener)
-      : max_held_bytes_(max_held_bytes),
+      : max_deferred_bytes_(max_deferred_bytes),
         catalog_(catalog),
         leaders_(leaders),
         nodes_(nodes),
@@ -105,27 +105,27 @@ class ShardRoutes {
     TimePoint left_at{};  // when STEP_LEAVE was sent
     /// While paused: the link that the consumers were last used on, or 0 if they were given up.
     std::uint64_t link_id = 0;
-    std::vector<Item> returned{};  // older than everything in `held`
-    std::vector<Item> held{};
-    std::uint64_t held_bytes = 0;
+    std::vector<Item> returned{};  // older than everything in `deferred`
+    std::vector<Item> deferred{};
+    std::uint64_t deferred_bytes = 0;
   };
 
   Entry* find(const Node& node, std::uint64_t shard);
   void pause(Entry& route, ShardRoute::Phase phase);
-  void hold(Entry& route, std::vector<Item>& items, Item item);
-  void clear_held(Entry& route);
+  void defer(Entry& route, std::vector<Item>& items, Item item);
+  void clear_deferred(Entry& route);
   void request(const Entry& route, v1::ShardAttach::Step step);
   void switch_node(Entry& route);
   void on_joined(Entry& route, bool consumers_kept);
   void open(Entry& route);
 
-  const std::uint64_t max_held_bytes_;
+  const std::uint64_t max_deferred_bytes_;
   const CatalogState& catalog_;
   const ShardLeaders& leaders_;
   NodeTable& nodes_;
   const LoopTime& time_;
   Listener& listener_;
-  std::uint64_t held_bytes_ = 0;
+  std::uint64_t deferred_bytes_ = 0;
   std::map<ShardId, Entry> routes_;  // only the shards that this router has used
 };
 

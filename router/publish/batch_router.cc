@@ -92,9 +92,9 @@ bool BatchRouter::awaits_catalog(const ReceivedBatch& received) const {
 Result<Step> BatchRouter::route(IncomingBatch& incoming) {
   if (incoming.phase == IncomingBatch::Phase::kNew) begin(incoming);
   if (Result<Step> step = read_headers(incoming); !step || *step == Step::kRetryLater) return step;
-  if (incoming.needs_current_catalog && incoming.may_hold) {
-    incoming.hold_back(incoming.received, PublishWait::kCatalog,
-                       "the router cannot reach the catalog leader");
+  if (incoming.needs_current_catalog && incoming.may_defer) {
+    incoming.defer(incoming.received, PublishWait::kCatalog,
+                   "the router cannot reach the catalog leader");
     incoming.phase = IncomingBatch::Phase::kDone;
     return Step::kDone;
   }
@@ -116,7 +116,7 @@ void BatchRouter::begin(IncomingBatch& incoming) const {
   incoming.phase = IncomingBatch::Phase::kRouting;
   incoming.catalog_current = context_.catalog.complete() &&
                              context_.catalog.was_current_at(incoming.received.time.wall_ms);
-  incoming.may_hold = awaits_catalog(incoming.received);
+  incoming.may_defer = awaits_catalog(incoming.received);
   if (const std::vector<bool>& selected = incoming.received.selected; !selected.empty()) {
     incoming.used_headers.resize(incoming.batch->distinct_headers().size());
     for (std::uint32_t i = 0; i < selected.size(); ++i) {

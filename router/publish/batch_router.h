@@ -18,7 +18,7 @@ class BatchRouter {
   /// Returns the error that a message with this header is certain to be rejected with, if any.
   std::optional<v1::Error> check_header(const Session& session, const v1::MessageHeader& header,
                                         RoutingBudget& budget) const;
-  /// Routes the batch until the budget runs out. Holds back all its messages if the catalog may be
+  /// Routes the batch until the budget runs out. Defers all its messages if the catalog may be
   /// outdated. Returns an error for a malformed batch, for which the caller must close the session.
   Result<Step> route(IncomingBatch& incoming);
   /// Returns true if `received` would have to wait before it is routed through an exchange.

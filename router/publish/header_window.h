@@ -41,7 +41,7 @@ class HeaderWindow {
  private:
   /// In the worst case, a node needs about 40 ms for these bytes.
   static constexpr std::uint64_t kWindowBytes = 1 << 20;
-  /// A full window is replaced after this time, so that a node that is down or blocked holds up
+  /// A full window is replaced after this time, so that a node that is down or blocked delays
   /// neither the other nodes nor the session's acknowledgements.
   static constexpr Duration kMaxWait = std::chrono::milliseconds(250);
 

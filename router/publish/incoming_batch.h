@@ -84,7 +84,7 @@ struct IncomingBatch {
     kNew,
     kRouting,     // each distinct header is validated and routed
     kSubmitting,  // the messages are split by shard, a chunk at a time
-    kDone,        // all messages are held back
+    kDone,        // all messages are deferred
   };
   /// One shard's part of a batch, with the arguments of submit().
   struct Part {
@@ -95,20 +95,20 @@ struct IncomingBatch {
 
   Session& session;
   ReceivedBatch received;
-  /// kCatalog or kQuota if an earlier attempt was held back, with the explanation for the client.
-  PublishWait held_for = PublishWait::kNone;
-  std::string hold_reason = {};
+  /// kCatalog or kQuota if an earlier attempt was deferred, with the explanation for the client.
+  PublishWait deferred_for = PublishWait::kNone;
+  std::string defer_reason = {};
   /// For kQuota, the size of the copies of the first message, if there are several.
   std::uint64_t needed_bytes = 0;
   Phase phase = Phase::kNew;
   /// The batch with its changed headers.
   MessageBatchPtr batch = received.batch;
-  /// The messages that are held back. They take this batch's position once it is done.
+  /// The messages that are deferred. They take this batch's position once it is done.
   std::unique_ptr<IncomingBatch> rest = {};
 
   // For kRouting:
   bool catalog_current = false;
-  bool may_hold = false;
+  bool may_defer = false;
   /// True if a message's route may depend on a change that the catalog lacks.
   bool needs_current_catalog = false;
   /// The headers that have been routed so far.
@@ -144,8 +144,8 @@ struct IncomingBatch {
   std::uint64_t memory_bytes() const {
     return route_bytes + walk.memory_bytes() + headers.capacity() * sizeof(HeaderRoute);
   }
-  /// Sets `rest`.
-  void hold_back(ReceivedBatch messages, PublishWait wait, std::string reason) {
+  /// Moves `messages` to `rest`, where they wait until the cause `wait` has ended.
+  void defer(ReceivedBatch messages, PublishWait wait, std::string reason) {
     rest = std::make_unique<IncomingBatch>(
         IncomingBatch{session, std::move(messages), wait, std::move(reason)});
   }

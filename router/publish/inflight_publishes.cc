@@ -230,7 +230,7 @@ void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
   if (available(backlog)) {
     run(backlog);
     if (expects_more && added.sent && added.count == 1 && !added.wire.skips_sync())
-      backlog.peer->node->outbox.hold_until(time_.now + PipeliningDetector::kMaxGap);
+      backlog.peer->node->outbox.defer_until(time_.now + PipeliningDetector::kMaxGap);
   } else {
     if (awaits_space(backlog, added)) ledger.report_blocked(time_.now);
     begin_waiting(backlog, added, unavailable_reason(backlog));

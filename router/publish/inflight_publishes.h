@@ -67,7 +67,7 @@ class InflightPublishes {
   /// to each session why its publishes wait.
   void on_tick();
   /// Ignores the nodes' publish rate limits from now on. Call it at shutdown, which waits only for
-  /// publishes in flight and would drop those that a limit still holds back.
+  /// publishes in flight and would drop those that a limit still defers.
   void begin_drain();
 
   /// Returns the number of publishes that were sent and await a node's reply.

@@ -57,9 +57,10 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
 PublishWait PublishPath::advance(IncomingBatch& incoming) {
   using Phase = IncomingBatch::Phase;
   if (incoming.phase == Phase::kNew) {
-    const PublishWait held = incoming.held_for;
-    if (held == PublishWait::kCatalog && router_.awaits_catalog(incoming.received)) return held;
-    if (held == PublishWait::kQuota && quota_.awaits_space(incoming)) return held;
+    const PublishWait deferred_for = incoming.deferred_for;
+    if (deferred_for == PublishWait::kCatalog && router_.awaits_catalog(incoming.received))
+      return deferred_for;
+    if (deferred_for == PublishWait::kQuota && quota_.awaits_space(incoming)) return deferred_for;
     if (context_.budget.exhausted()) return PublishWait::kCpuTime;
   }
   if (incoming.phase != Phase::kSubmitting) {

@@ -93,7 +93,7 @@ bool PublishQueues::has_batch_before(SessionId session, std::uint64_t end_seq) c
   return false;
 }
 
-bool PublishQueues::holds_operations(const Session& session) const {
+bool PublishQueues::defers_operations(const Session& session) const {
   const auto found = queues_.find(session.id());
   return found != queues_.end() && is_brief(found->second.wait);
 }
@@ -103,7 +103,7 @@ void PublishQueues::defer(Session& session, std::uint64_t bytes, Operation opera
 }
 
 void PublishQueues::end_turn(Session& session) {
-  if (!holds_operations(session)) set_wait(queue_of(session), PublishWait::kCpuTime);
+  if (!defers_operations(session)) set_wait(queue_of(session), PublishWait::kCpuTime);
 }
 
 void PublishQueues::run() {
@@ -132,15 +132,15 @@ void PublishQueues::release_retained() {
   std::erase_if(copies_, [](const auto& entry) { return entry.second.empty(); });
 }
 
-void PublishQueues::release_held() {
+void PublishQueues::resume_deferred() {
   // Freed space goes to the session that has waited longest, so that none starves.
-  std::vector<std::pair<std::optional<TimePoint>, SessionId>> held;
+  std::vector<std::pair<std::optional<TimePoint>, SessionId>> waiting;
   for (const auto& [session, queue] : queues_) {
     if (queue.wait == PublishWait::kCatalog || queue.wait == PublishWait::kQuota)
-      held.emplace_back(queue.session.ledger()->full_since, session);
+      waiting.emplace_back(queue.session.ledger()->full_since, session);
   }
-  std::ranges::sort(held);
-  for (const auto& [since, session] : held) serve(session);
+  std::ranges::sort(waiting);
+  for (const auto& [since, session] : waiting) serve(session);
 }
 
 void PublishQueues::serve(SessionId session) {
@@ -210,7 +210,7 @@ void PublishQueues::set_wait(Queue& queue, PublishWait wait) {
   if (wait != PublishWait::kCatalog && wait != PublishWait::kQuota) return;
   ledger.report_throttle(ledger.queue_reason, context_.time.now);
   if (!std::exchange(queue.has_sent_blocked, true))
-    confirms_.on_waiting(session.id(), kCatalogShard, queue.entries.front().batch->hold_reason);
+    confirms_.on_waiting(session.id(), kCatalogShard, queue.entries.front().batch->defer_reason);
 }
 
 }  // namespace segue::router

@@ -44,7 +44,7 @@ class PublishQueues {
   /// Returns true if the session's queue has a batch that begins before `end_seq`.
   bool has_batch_before(SessionId session, std::uint64_t end_seq) const;
   /// Returns true if the session's requests and settles must be passed to defer().
-  bool holds_operations(const Session& session) const;
+  bool defers_operations(const Session& session) const;
   /// Queues a request or a settle. Its `bytes` count as the session's memory.
   void defer(Session& session, std::uint64_t bytes, Operation operation);
   /// Makes the session's further operations wait for its next turn.
@@ -57,7 +57,7 @@ class PublishQueues {
   /// Serves the queues whose retained messages need not wait for their copies any longer.
   void release_retained();
   /// Serves the queues whose wait for the catalog or for space has ended, or has timed out.
-  void release_held();
+  void resume_deferred();
   bool awaits_cpu_time() const { return !turns_.empty(); }
   /// Returns true if no queue waits for CPU time or memory.
   bool drained() const { return turns_.empty() && awaiting_memory_.empty(); }

@@ -62,10 +62,10 @@ void PublishQuota::apply(IncomingBatch& incoming) {
   }
   context_.budget.spend(kOverQuotaWork * incoming.over_quota.size());
   incoming.quota = usage_.reserve(vhost, accepted);
-  if (incoming.received.waits_for_space) hold_over_quota(incoming);
+  if (incoming.received.waits_for_space) defer_over_quota(incoming);
 }
 
-void PublishQuota::hold_over_quota(IncomingBatch& incoming) {
+void PublishQuota::defer_over_quota(IncomingBatch& incoming) {
   const MessageBatch& batch = *incoming.batch;
   const auto refusal_at = [&](std::uint32_t message) -> const Status& {
     const auto copies = incoming.over_quota.find(message);
@@ -89,7 +89,7 @@ void PublishQuota::hold_over_quota(IncomingBatch& incoming) {
 
   std::vector<bool>& sent = incoming.received.selected;
   sent.resize(batch.count(), true);
-  incoming.hold_back(incoming.received, PublishWait::kQuota, refusal_at(first).message());
+  incoming.defer(incoming.received, PublishWait::kQuota, refusal_at(first).message());
   std::fill(sent.begin() + first, sent.end(), false);
   std::fill_n(incoming.rest->received.selected.begin(), first, false);
   if (incoming.over_quota.contains(first))

@@ -7,7 +7,7 @@
 namespace segue::router {
 
 /// Applies the max_bytes of virtual hosts to publishes. A message that does not fit is rejected, or
-/// held back if its client could not repeat it (see PublishOptions). Not thread-safe.
+/// deferred if its client could not repeat it (see PublishOptions). Not thread-safe.
 class PublishQuota {
  public:
   PublishQuota(const PublishContext& context, VhostUsage& usage)
@@ -18,9 +18,9 @@ class PublishQuota {
   std::shared_ptr<const Route> refusal_of(const IncomingBatch& incoming,
                                           const v1::MessageHeader& header,
                                           const Route& route) const;
-  /// Reserves space for a routed batch, and marks or holds back the messages that do not fit.
+  /// Reserves space for a routed batch, and marks or defers the messages that do not fit.
   void apply(IncomingBatch& incoming);
-  /// Returns true if a batch that apply() has held back must go on waiting.
+  /// Returns true if a batch that apply() has deferred must go on waiting.
   bool awaits_space(const IncomingBatch& incoming) const;
   /// Logs the loss of messages that have waited for space. Their client may never report it.
   void log_dropped(const Session& session, std::uint64_t count, const Status& reason) const;
@@ -28,8 +28,8 @@ class PublishQuota {
  private:
   /// Returns true if the message removes a key from a last-value queue, and so frees space.
   bool only_removes_key(const v1::Properties& properties, const Route& route) const;
-  /// Holds back the messages from the first one on for which the virtual host has no space.
-  void hold_over_quota(IncomingBatch& incoming);
+  /// Defers the messages from the first one on for which the virtual host has no space.
+  void defer_over_quota(IncomingBatch& incoming);
 
   const PublishContext& context_;
   VhostUsage& usage_;

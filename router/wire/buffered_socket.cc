@@ -73,10 +73,11 @@ void BufferedSocket::allow_input(const Session* session) {
   link_.on_memory_changed();
   std::uint64_t room = UINT64_MAX;
   if (!uploads_.is_idle(input_.awaited_bytes())) {
-    const bool is_held =
+    const bool has_waiting_frame =
         !input_.unread().empty() && input_.awaited_bytes() <= input_.unread().size();
     // A client that does not read its replies has stopped its own upload.
-    room = uploads_.room(input_, closed_ ? nullptr : session, is_held && !replies_backed_up());
+    room = uploads_.room(input_, closed_ ? nullptr : session,
+                         has_waiting_frame && !replies_backed_up());
   }
   if (closed_) return;
   const std::uint64_t window =
@@ -96,7 +97,7 @@ void BufferedSocket::write_ahead(std::string frame) {
 }
 
 std::size_t BufferedSocket::flush() {
-  if (output_.offset() == output_.taken_ || output_.held_) return 0;
+  if (output_.offset() == output_.taken_ || output_.is_paused_) return 0;
   output_.earlier_.add(std::exchange(output_.buffer_, {}));
   return write(std::exchange(output_.earlier_, {}));
 }

@@ -70,8 +70,8 @@ class OutputBuffer {
   /// Discards all further output.
   void mute() { muted_ = true; }
   bool muted() const { return muted_; }
-  /// While `held` is true, BufferedSocket::flush() passes no output to the socket.
-  void set_held(bool held) { held_ = held; }
+  /// While `paused` is true, BufferedSocket::flush() passes no output to the socket.
+  void set_paused(bool paused) { is_paused_ = paused; }
   /// Prepares for `bytes` more of output.
   void reserve(std::size_t bytes) { buffer_.reserve(buffer_.size() + bytes); }
   /// Returns the number of bytes appended since the connection began.
@@ -108,7 +108,7 @@ class OutputBuffer {
   std::uint64_t taken_ = 0;   // passed to the socket, which queues what it cannot write
   std::uint64_t written_ = 0;
   bool muted_ = false;
-  bool held_ = false;
+  bool is_paused_ = false;
 };
 
 /// A connection's use of its socket: buffering, flow control in both directions, and what the
@@ -144,7 +144,8 @@ class BufferedSocket {
            socket_->memory_bytes();
   }
 
-  /// Writes a complete frame ahead of the output that has not been flushed, even if that is held.
+  /// Writes a complete frame ahead of the output that has not been flushed, even while it is
+  /// paused.
   void write_ahead(std::string frame);
   /// Passes the output to the socket. Returns the number of bytes that were written at once.
   std::size_t flush();

@@ -70,8 +70,8 @@ std::uint64_t SessionConnection::memory_bytes() const {
 
 std::optional<std::uint64_t> SessionConnection::read_position() const {
   const Session* const session = shared_.link.session();
-  const bool holds_bodies = session != nullptr && session->shared_bytes() > 0;
-  if (!holds_bodies && shared_.link.unwritten_delivery_bytes() == 0 && !holds_deliveries())
+  const bool has_bodies = session != nullptr && session->shared_bytes() > 0;
+  if (!has_bodies && shared_.link.unwritten_delivery_bytes() == 0 && !has_unwritten_deliveries())
     return std::nullopt;
   return shared_.socket.delivered_bytes();
 }
@@ -135,7 +135,7 @@ Status SessionConnection::log_in(Login login) {
   identity.client_id = std::move(login.client_id);
   identity.container_id = std::move(login.container_id);
 
-  logging_in_ = login_holds_input_ = true;
+  logging_in_ = login_pauses_input_ = true;
   shared_.link.open(std::move(identity), std::move(credentials),
                     login.heartbeat == Duration::zero() ? Duration::max() : login.heartbeat);
   return {};
@@ -185,7 +185,7 @@ void SessionConnection::on_session_opened() {
 }
 
 void SessionConnection::end_login() {
-  logging_in_ = login_holds_input_ = false;
+  logging_in_ = login_pauses_input_ = false;
   on_logged_in();
 }
 
@@ -193,8 +193,9 @@ void SessionConnection::end_login() {
 
 bool SessionConnection::wants_input() const {
   if (is_closing() || shared_.failure) return has_sent_close_ && awaits_close_reply();
-  return !login_holds_input_ && !has_full_window() && !shared_.requests.backed_up() &&
-         (shared_.socket.disconnected() || !shared_.socket.replies_backed_up()) && !holds_input();
+  return !login_pauses_input_ && !has_full_window() && !shared_.requests.backed_up() &&
+         (shared_.socket.disconnected() || !shared_.socket.replies_backed_up()) &&
+         !is_input_paused();
 }
 
 void SessionConnection::read_input() {
@@ -229,7 +230,7 @@ void SessionConnection::watch_block() {
   const TimePoint blocked_since = session->ledger()->blocked_since();
   // A worker acknowledges a job after it has published the result, which then has no other copy.
   keeps_publishes_ |= session->consumed_at() >= blocked_since;
-  const bool cannot_settle = has_full_window() || is_closing() || may_hold_settlements();
+  const bool cannot_settle = has_full_window() || is_closing() || may_defer_settlements();
   const bool is_stuck = cannot_settle && router_.core.has_unsettled(*session);
   // The socket may not be read, so no event reports its end.
   const bool has_ended =

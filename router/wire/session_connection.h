@@ -72,7 +72,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   /// router cannot check the password now, and the second login checks it or reports why it cannot.
   Status log_in(Login login);
   /// Lets the handshake continue although the current login has not ended.
-  void read_during_login() { login_holds_input_ = false; }
+  void read_during_login() { login_pauses_input_ = false; }
   /// Returns the given credentials. If both are empty, returns those of the client's certificate,
   /// or else of `default_user`.
   Credentials credentials_or_default(std::string_view user, std::string_view password,
@@ -114,16 +114,16 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   /// Receives the session's other frames, such as confirms, returns and cancellations. The callback
   /// for a reply has already run.
   virtual void on_session_frame(v1::RouterFrame& frame, const SharedBytes& bodies) = 0;
-  /// Returns true if the protocol holds deliveries that it has not written.
-  virtual bool holds_deliveries() const { return false; }
+  /// Returns true if the protocol has deliveries that it has not written.
+  virtual bool has_unwritten_deliveries() const { return false; }
   /// Does the work that can let the input continue.
   virtual void resume() {}
   /// Returns true while the protocol cannot take another frame, for example during a request.
-  virtual bool holds_input() const { return false; }
+  virtual bool is_input_paused() const { return false; }
   /// Returns true if the client's acknowledgements may be waiting behind its earlier frames.
-  virtual bool may_hold_settlements() const { return holds_input(); }
+  virtual bool may_defer_settlements() const { return is_input_paused(); }
   /// Handles the next frame of the input. Returns kRetryLater if the frame is incomplete, or if it
-  /// must wait until holds_input() is false again.
+  /// must wait until is_input_paused() is false again.
   virtual Step read_frame() = 0;
   /// Does the work that events and frames have caused. Runs at least once in each poll(), before
   /// the publishes and settlements are flushed. Must cancel the consumers of a connection that is
@@ -203,7 +203,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   bool keeps_publishes_ = false;  // even if the client goes while they wait for space
   bool logging_in_ = false;
   bool checks_only_password_ = false;  // in the current login
-  bool login_holds_input_ = false;
+  bool login_pauses_input_ = false;
   bool has_opened_ = false;
   bool closed_by_client_ = false;
   bool has_sent_close_ = false;

@@ -41,7 +41,7 @@ class WebSocketPeer final : private Socket {
   }
 
   std::size_t room = SIZE_MAX / 2;  // in the socket's buffer
-  std::string unread;               // input that flow control holds back
+  std::string unread;               // input that flow control has deferred
   std::string queued;               // output without room
   std::string output;
   bool closed = false;

@@ -33,7 +33,7 @@ class Channel {
   /// Returns true if no command and no publish is outstanding.
   bool idle() const { return commands_.empty() && (!open_ || !open_->has_unanswered_publishes()); }
   /// Returns true if the channel has deliveries whose acknowledgements would wait behind a command.
-  bool may_hold_settlements() const {
+  bool may_defer_settlements() const {
     return !commands_.empty() && open_ && open_->tags().unacked() > 0;
   }
   /// Returns true if the channel is closed and this object can be destroyed.

@@ -93,9 +93,9 @@ bool ChannelTable::idle() const {
   return std::ranges::all_of(channels_, [](const auto& entry) { return entry.second.idle(); });
 }
 
-bool ChannelTable::may_hold_settlements() const {
-  return std::ranges::any_of(channels_,
-                             [](const auto& entry) { return entry.second.may_hold_settlements(); });
+bool ChannelTable::may_defer_settlements() const {
+  return std::ranges::any_of(
+      channels_, [](const auto& entry) { return entry.second.may_defer_settlements(); });
 }
 
 std::uint64_t ChannelTable::memory_bytes() const {

@@ -27,8 +27,8 @@ class ChannelTable {
 
   /// Returns true if no command and no publish is outstanding.
   bool idle() const;
-  /// Returns true if Channel::may_hold_settlements() is true for any channel.
-  bool may_hold_settlements() const;
+  /// Returns true if Channel::may_defer_settlements() is true for any channel.
+  bool may_defer_settlements() const;
   std::size_t size() const { return channels_.size(); }
   std::uint64_t memory_bytes() const;
   /// Adds the open channels to the channel_details of `session`.

@@ -78,7 +78,7 @@ void Connection::on_abort() {
 
 // ---- input
 
-bool Connection::holds_input() const {
+bool Connection::is_input_paused() const {
   return updating_secret_ || stage_ == Stage::kOpening || context_.queued_bytes >= kMaxQueuedBytes;
 }
 

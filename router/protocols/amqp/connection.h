@@ -36,7 +36,7 @@ class Connection final : public SessionConnection {
   void on_session_closed(const v1::Close& close) override;
   void on_delivery(DeliveredBatch& batch) override { channels_.on_delivery(batch); }
   void on_session_frame(v1::RouterFrame& frame, const SharedBytes& bodies) override;
-  bool holds_input() const override;
+  bool is_input_paused() const override;
   Step read_frame() override;
   void advance() override;
   Step drain() override;
@@ -45,8 +45,8 @@ class Connection final : public SessionConnection {
   void clear() override { channels_.clear(); }
   TimePoint next_deadline() const override;
   void on_abort() override;
-  bool may_hold_settlements() const override {
-    return holds_input() || channels_.may_hold_settlements();
+  bool may_defer_settlements() const override {
+    return is_input_paused() || channels_.may_defer_settlements();
   }
   void write_heartbeat() override { context_.output.heartbeat(); }
   void on_silence() override;

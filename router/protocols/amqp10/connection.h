@@ -21,7 +21,7 @@ class Connection final : public SessionConnection {
   enum class Stage { kSaslHeader, kSaslInit, kLogin, kAmqpHeader, kOpen, kVhost, kFrames };
 
   Step read_frame() override;
-  bool holds_input() const override { return awaits_release_; }
+  bool is_input_paused() const override { return awaits_release_; }
   void on_logged_in() override;
   void on_session_closed(const v1::Close& close) override;
   void on_delivery(DeliveredBatch& batch) override;

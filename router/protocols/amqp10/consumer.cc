@@ -102,7 +102,7 @@ Step Consumer::wind_down() {
     return Step::kRetryLater;
   }
   settle_unfinished();
-  release_held();
+  release_unwritten();
   if (std::exchange(unsettled_, 0) == 0) return Step::kDone;
   context_.spend(10 * channel_.tags.mark_consumer(number_, v1::OUTCOME_REQUEUE));
   context_.link.return_unsettled(channel_.tags.take_marked(), closes_in_order());
@@ -117,9 +117,9 @@ void Consumer::on_flow(const LinkFlow& flow) {
 }
 
 void Consumer::on_delivery(DeliveredBatch batch) {
-  held_count_ += batch.count();
-  held_bytes_ += batch.memory_bytes();
-  held_.push_back(std::move(batch));
+  unwritten_count_ += batch.count();
+  unwritten_bytes_ += batch.memory_bytes();
+  unwritten_.push_back(std::move(batch));
   drain_.has_progress = true;
   wake();
 }
@@ -142,7 +142,7 @@ void Consumer::forward_in_turn(const Settled& settled) {
   const bool is_return =
       settled.outcome != v1::OUTCOME_ACK && settled.outcome != v1::OUTCOME_REJECT;
   const bool has_unsent_credit =
-      is_attached() && usable_credit() > 0 && held_.empty() && prefetch_ <= unsettled_;
+      is_attached() && usable_credit() > 0 && unwritten_.empty() && prefetch_ <= unsettled_;
   if (!is_return || (returns_.empty() && !has_unsent_credit)) return forward(settled);
   returns_.push_back(settled);
   if (returns_.size() > 1) return;
@@ -160,28 +160,29 @@ void Consumer::forward(const Settled& settled) {
 
 void Consumer::advance() {
   if (channel_.is_open()) window_deadline_ = TimePoint::max();
-  write_held();
+  write_batches();
   if (!is_attached()) return;
-  report_flow(held_.empty() && (drain_.is_exhausted || source_ == Source::kReplies));
+  report_flow(unwritten_.empty() && (drain_.is_exhausted || source_ == Source::kReplies));
   if (source_ == Source::kReplies) return;
   if (source_ == Source::kQueue && !channel_.is_open()) watch_window();
-  if (is_draining() && usable_credit() > 0 && held_.empty()) probe();
+  if (is_draining() && usable_credit() > 0 && unwritten_.empty()) probe();
   update_prefetch();
 }
 
 // ---- deliveries
 
-void Consumer::write_held() {
+void Consumer::write_batches() {
   settle_unfinished();
-  while (!held_.empty() && can_write()) {
-    const DeliveredBatch& batch = held_.front();
-    const std::uint32_t first = next_held_;
+  while (!unwritten_.empty() && can_write()) {
+    const DeliveredBatch& batch = unwritten_.front();
+    const std::uint32_t first = next_unwritten_;
     const std::uint64_t start = context_.output.offset();
     std::uint64_t tag = channel_.tags.last_tag();
-    while (next_held_ < batch.count() && can_write() && write_next(batch, ++tag)) ++next_held_;
-    if (next_held_ == first) return;
-    const NumberRange written{batch.tag(first), batch.tag(next_held_ - 1)};
-    held_count_ -= written.count();
+    while (next_unwritten_ < batch.count() && can_write() && write_next(batch, ++tag))
+      ++next_unwritten_;
+    if (next_unwritten_ == first) return;
+    const NumberRange written{batch.tag(first), batch.tag(next_unwritten_ - 1)};
+    unwritten_count_ -= written.count();
     channel_.tags.add(number_, written, /*needs_ack=*/!is_pre_settled_);
     context_.link.on_delivered(number_, written.last, {start, context_.output.offset() - 1});
     if (!is_pre_settled_) {
@@ -193,12 +194,12 @@ void Consumer::write_held() {
         context_.link.settle(number_, {written.first, written.last - 1}, v1::OUTCOME_ACK);
       settle_unfinished();
     }
-    if (next_held_ == batch.count()) drop_first_batch();
+    if (next_unwritten_ == batch.count()) drop_first_batch();
   }
 }
 
 bool Consumer::write_next(const DeliveredBatch& batch, std::uint64_t tag) {
-  const std::uint32_t index = next_held_;
+  const std::uint32_t index = next_unwritten_;
   const BodyView body = batch.messages().body_view(index);
   const auto converted =
       context_.services.deliveries.convert(batch.messages().header(index), body.view(),
@@ -227,15 +228,16 @@ void Consumer::settle_unfinished() {
 }
 
 void Consumer::drop_first_batch() {
-  held_bytes_ -= held_.front().memory_bytes();
-  held_.pop_front();
-  next_held_ = 0;
+  unwritten_bytes_ -= unwritten_.front().memory_bytes();
+  unwritten_.pop_front();
+  next_unwritten_ = 0;
 }
 
-void Consumer::release_held() {
-  for (held_count_ = 0; !held_.empty(); drop_first_batch()) {
+void Consumer::release_unwritten() {
+  for (unwritten_count_ = 0; !unwritten_.empty(); drop_first_batch()) {
     if (source_ == Source::kReplies) continue;
-    context_.link.settle(number_, held_.front().tags_from(next_held_), v1::OUTCOME_RELEASE,
+    context_.link.settle(number_, unwritten_.front().tags_from(next_unwritten_),
+                         v1::OUTCOME_RELEASE,
                          /*unseen=*/true);
   }
 }
@@ -245,7 +247,7 @@ void Consumer::release_held() {
 void Consumer::watch_window() {
   const TimePoint now = context_.services.time.now;
   channel_.awaiting_window.push(id());
-  if (held_.empty()) return;
+  if (unwritten_.empty()) return;
   window_deadline_ = std::min(window_deadline_, now + kWindowPatience);
   if (now < window_deadline_) context_.sleeping.push(id());
 }
@@ -264,18 +266,18 @@ void Consumer::update_prefetch() {
   if (usable_credit() > 0) {
     // Clients top up their credit as they settle, so small differences soon cancel out.
     const std::uint32_t difference = std::max(wanted, prefetch_) - std::min(wanted, prefetch_);
-    const bool is_starved = wanted > prefetch_ && unsettled_ + held_count_ >= prefetch_;
+    const bool is_starved = wanted > prefetch_ && unsettled_ + unwritten_count_ >= prefetch_;
     if (is_starved || difference > prefetch_ / 4) set_prefetch(wanted, nullptr);
     return;
   }
-  const bool has_excess = !held_.empty() && source_ == Source::kQueue;
+  const bool has_excess = !unwritten_.empty() && source_ == Source::kQueue;
   if (awaits_pause_ || (prefetch_ <= unsettled_ && !has_excess)) return;
   awaits_pause_ = true;
   set_prefetch(0, [this](const v1::Reply&) {
     awaits_pause_ = false;
     // If the consumer has resumed meanwhile, later messages could overtake the released ones.
     if (prefetch_ > 0 || usable_credit() > 0 || source_ != Source::kQueue) return;
-    release_held();
+    release_unwritten();
     context_.link.flush_settlements();
   });
 }

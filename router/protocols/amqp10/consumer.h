@@ -13,7 +13,7 @@ namespace segue::router::amqp10 {
 ///
 /// Credit limits further deliveries, but a node limits unsettled ones. So the link sets the node's
 /// prefetch limit to about its credit plus its unsettled deliveries. If the node sends more than
-/// the credit allows, the link holds that excess, pauses the consumer, and releases the excess once
+/// the credit allows, the link keeps that excess, pauses the consumer, and releases the excess once
 /// no delivery is on its way. See decision 95.
 class Consumer final : public OutgoingLink {
  public:
@@ -39,7 +39,7 @@ class Consumer final : public OutgoingLink {
 
   std::uint64_t memory_bytes() const override {
     constexpr std::uint64_t kRangeBytes = 64;
-    return Link::memory_bytes() + held_bytes_ + sizeof(Settled) * returns_.capacity() +
+    return Link::memory_bytes() + unwritten_bytes_ + sizeof(Settled) * returns_.capacity() +
            kRangeBytes * open_tags_.ranges().size();
   }
   void describe(v1::ChannelDescription& session) const override {
@@ -68,13 +68,14 @@ class Consumer final : public OutgoingLink {
   void advance() override;
   Step wind_down() override;
 
-  void write_held();
-  /// Writes the next message of the first held batch. Returns false if the link has failed instead.
+  void write_batches();
+  /// Writes the next message of the first unwritten batch. Returns false if the link has failed
+  /// instead.
   bool write_next(const DeliveredBatch& batch, std::uint64_t tag);
   /// Acknowledges the last pre-settled message once all its frames are written.
   void settle_unfinished();
   void drop_first_batch();
-  void release_held();
+  void release_unwritten();
 
   void watch_window();
   /// Returns the credit, or 0 if the session's window has been closed for too long.
@@ -99,10 +100,10 @@ class Consumer final : public OutgoingLink {
   Drain drain_;
   std::vector<Settled> returns_;  // wait until the node has used the earlier credit
 
-  std::list<DeliveredBatch> held_;
-  std::uint32_t next_held_ = 0;  // the index of the first unwritten message in the first batch
-  std::uint64_t held_count_ = 0;
-  std::uint64_t held_bytes_ = 0;
+  std::list<DeliveredBatch> unwritten_;
+  std::uint32_t next_unwritten_ = 0;  // the index of the first unwritten message in the first batch
+  std::uint64_t unwritten_count_ = 0;
+  std::uint64_t unwritten_bytes_ = 0;
 };
 
 }  // namespace segue::router::amqp10

@@ -284,7 +284,7 @@ void Connection::accept(const v1::MqttSessionRecord& record) {
 
 // ---- input
 
-bool Connection::holds_input() const {
+bool Connection::is_input_paused() const {
   // Packets wait until the client id is claimed. Without any, a disconnect must still be noticed,
   // because claim_client_id() does not act for a client that has left.
   if (stage_ == Stage::kClaimingId) return !context_.socket.input().unread().empty();

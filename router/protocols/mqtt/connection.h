@@ -37,9 +37,9 @@ class Connection final : public SessionConnection, private ClientIds::Claimant {
   void on_session_closed(const v1::Close& close) override;
   void on_delivery(DeliveredBatch& batch) override { deliveries_.add(std::move(batch)); }
   void on_session_frame(v1::RouterFrame& frame, const SharedBytes& bodies) override;
-  bool holds_deliveries() const override { return !deliveries_.empty(); }
+  bool has_unwritten_deliveries() const override { return !deliveries_.empty(); }
   void resume() override;
-  bool holds_input() const override;
+  bool is_input_paused() const override;
   Step read_frame() override;
   void advance() override;
   Step drain() override;

@@ -54,7 +54,7 @@ Connection::Connection(const WireServices& services, const tcp::SocketEvent& ope
 
 // ---- frames
 
-bool Connection::holds_input() const {
+bool Connection::is_input_paused() const {
   return !context_.requests.empty() || context_.receipts.backed_up() ||
          transactions_.is_settling() || (awaits_confirms_ && !context_.batches.empty());
 }
@@ -70,7 +70,7 @@ Step Connection::read_frame() {
   context_.spend(reader_.memory_bytes());  // grows with the number and the size of the headers
   awaits_confirms_ = false;
   const Result<Step> step = execute(**frame);
-  // The frame stays in the input. It is executed again as soon as holds_input() allows.
+  // The frame stays in the input. It is executed again as soon as is_input_paused() allows.
   if (step && *step == Step::kRetryLater) return Step::kDone;
   if (!step) transactions_.on_refused(**frame);
   reader_.consume(input);

@@ -18,7 +18,7 @@ class Connection final : public SessionConnection {
 
  private:
   Step read_frame() override;
-  bool holds_input() const override;
+  bool is_input_paused() const override;
   void on_logged_in() override;
   void on_session_closed(const v1::Close& close) override;
   void on_delivery(DeliveredBatch& batch) override { subscriptions_.on_delivery(batch); }
@@ -30,7 +30,7 @@ class Connection final : public SessionConnection {
   std::uint64_t memory_bytes() const override;
   void describe_channels(v1::SessionDescription& session) const override;
 
-  /// Returns kRetryLater if the frame must be repeated once holds_input() is false.
+  /// Returns kRetryLater if the frame must be repeated once is_input_paused() is false.
   Result<Step> execute(const Frame& frame);
   Status connect(const Frame& frame);
   Status negotiate_version(const Frame& frame);

@@ -150,7 +150,7 @@ TEST_F(AuthenticatorTest, ALoginWaitsOneTurnForEachGuesserAtItsAddress) {
   EXPECT_TRUE(accepted(honest));
 }
 
-TEST_F(AuthenticatorTest, ARetriedOldPasswordHoldsUpNobody) {
+TEST_F(AuthenticatorTest, ARetriedOldPasswordDelaysNobody) {
   for (int i = 0; i < 50; ++i) attempt("ann", "old");
   const SessionId honest = attempt("ann", "right");
   finish();

@@ -219,7 +219,7 @@ TEST_F(FailoverTest, CatalogRequestsOutlastAFailover) {
   EXPECT_THAT(client_frames(), testing::Not(HasSubstr("reply")));
 }
 
-TEST_F(FailoverTest, AFrozenCatalogLeaderDoesNotHoldUpRequests) {
+TEST_F(FailoverTest, AFrozenCatalogLeaderDoesNotBlockRequests) {
   ask("exchange_declare {name: 'first' type: 'direct'}");
   n2_takes_the_catalog();
   ask("exchange_declare {name: 'second' type: 'direct'}");

@@ -156,7 +156,7 @@ TEST_F(ShardRoutesTest, ClaimsNoConsumersAfterTheLinkToTheSourceFails) {
   EXPECT_EQ(n2.publishes().size(), 1u);
 }
 
-TEST_F(ShardRoutesTest, GivesUpTheSubscriptionsInsteadOfHoldingTooMuch) {
+TEST_F(ShardRoutesTest, GivesUpTheSubscriptionsInsteadOfDeferringTooMuch) {
   start({}, 4 << 20);
   SetUp();
   consumer_with_two_deliveries();

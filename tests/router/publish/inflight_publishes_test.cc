@@ -222,7 +222,7 @@ TEST_F(InflightPublishesTest, AConfirmBetweenOutagesRestartsTheTimeout) {
   EXPECT_EQ(client->next_confirm().rejected(0).seqs().first(), 2u);
 }
 
-TEST_F(InflightPublishesTest, HoldsPublishesWhileANodeIsShortOfMemory) {
+TEST_F(InflightPublishesTest, DefersPublishesWhileANodeIsShortOfMemory) {
   node_state("n1", "memory limit reached");
   client->publish_to("a", 1);
   EXPECT_TRUE(first_seqs(n1).empty());

@@ -96,7 +96,7 @@ class PublishQueuesTest : public RouterFixture {
     while (!client->quiet()) found |= client->next().has_reply();
     return found;
   }
-  /// Expects that a get from `a` reaches the node at once, and that its empty reply is held back.
+  /// Expects that a get from `a` reaches the node at once, and that its empty reply is deferred.
   void expect_waiting_get() {
     get("a");
     EXPECT_EQ(answer_gets(), 1);

@@ -44,7 +44,7 @@ class PacketWriter : public OutputBuffer {
   /// Drops the output that has not been passed to the socket yet, and ends a pause of the output.
   void discard() {
     discard_unflushed();
-    set_held(false);
+    set_paused(false);
   }
 
  private:

@@ -93,7 +93,7 @@ void SessionRecord::require_save() {
 
 void SessionRecord::update_pause() {
   context_.batches.set_paused(defers_output());
-  context_.output.set_held(defers_output());
+  context_.output.set_paused(defers_output());
 }
 
 void SessionRecord::save_later() {
