@@ -644,7 +644,7 @@ std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
 }
 
 std::uint64_t Router::session_bytes() const {
-  return components_->memory.held_bytes();
+  return components_->memory.charged_bytes();
 }
 
 std::uint64_t Router::delivery_bytes() const {

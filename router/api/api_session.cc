@@ -148,15 +148,15 @@ Status ApiSession::enter(const std::string& vhost) {
 
 Result<std::vector<std::string>> ApiSession::rights(const std::string& vhost,
                                                     const std::string& object) {
-  const auto held = std::make_shared<std::vector<std::string>>();
-  post([held, vhost, object](SessionCore& core, Session& session) {
-    *held = core.rights_of(session).list(vhost, object);
+  const auto rights = std::make_shared<std::vector<std::string>>();
+  post([rights, vhost, object](SessionCore& core, Session& session) {
+    *rights = core.rights_of(session).list(vhost, object);
     v1::RouterFrame done;
     done.mutable_reply();
     session.send(done);
   });
   SEGUE_RETURN_IF_ERROR(next(v1::RouterFrame::kReply).status());
-  return std::move(*held);
+  return std::move(*rights);
 }
 
 void ApiSession::audit_read(std::string_view action) {

@@ -107,7 +107,7 @@ void ConsumerTable::recount(Consumer& consumer) {
   sessions_.at(consumer.session).bytes += bytes - std::exchange(consumer.counted_bytes, bytes);
 }
 
-std::uint64_t ConsumerTable::held_bytes(SessionId session) const {
+std::uint64_t ConsumerTable::memory_bytes(SessionId session) const {
   const SessionConsumers* const state = find(session);
   if (state == nullptr) return 0;
   return state->bytes +

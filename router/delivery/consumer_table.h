@@ -60,7 +60,7 @@ class ConsumerTable {
   /// Updates the session's memory use after a change to the consumer's tags.
   void recount(Consumer& consumer);
   /// Returns the approximate memory used for the session's consumers.
-  std::uint64_t held_bytes(SessionId session) const;
+  std::uint64_t memory_bytes(SessionId session) const;
   static constexpr std::uint64_t kMapEntryBytes = 80;
 
  private:

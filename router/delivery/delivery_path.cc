@@ -127,11 +127,11 @@ std::vector<const Consumer*> DeliveryPath::consumers(std::optional<QueueId> queu
   return found;
 }
 
-std::uint64_t DeliveryPath::held_bytes(const Session& session) const {
+std::uint64_t DeliveryPath::memory_bytes(const Session& session) const {
   std::uint64_t entries = 3 * confirms_.pending_count(session.id()) + keys_.count(session.id());
   if (const GetDeliveries* gets = gets_.find(session.id()))
     entries += gets->unsettled() + gets->subscriptions().size();
-  return consumers_.held_bytes(session.id()) + ConsumerTable::kMapEntryBytes * entries;
+  return consumers_.memory_bytes(session.id()) + ConsumerTable::kMapEntryBytes * entries;
 }
 
 std::uint64_t DeliveryPath::unawaited_bytes(const Session& session) const {

@@ -101,7 +101,7 @@ class DeliveryPath {
   std::vector<const Consumer*> consumers(std::optional<QueueId> queue) const;
   std::vector<const Consumer*> consumers(const Session& session) const;
   /// Returns the approximate memory used for the session's consumers and Get deliveries.
-  std::uint64_t held_bytes(const Session& session) const;
+  std::uint64_t memory_bytes(const Session& session) const;
   /// Returns true if a consumer or a get of the queue has recently waited for this router's memory.
   bool waits_for_memory(QueueId queue) const { return memory_waits_.contains(queue); }
   /// Returns the size of the session's unsent deliveries whose memory no other delivery waits for.

@@ -112,7 +112,7 @@ void DeliveryMemory::end_iteration() {
 DeliveryMemory::Served DeliveryMemory::serve(Line& line, MemoryPool& pool) {
   while (!line.empty()) {
     const auto next = std::ranges::min_element(
-        line, {}, [&](const Demand& demand) { return pool.held_by(demand.request.vhost()); });
+        line, {}, [&](const Demand& demand) { return pool.reserved_by(demand.request.vhost()); });
     const std::string& vhost = next->request.vhost();
     // No later demand overtakes this one. An empty pool takes a message of any size.
     if (pool.used() > 0 && !pool.fits(vhost, next->request.bytes()))
@@ -151,7 +151,7 @@ bool DeliveryMemory::is_awaited(const MemoryPool* pool, std::string_view vhost) 
       return time_.now >= demand.since + kMinWait &&
              (waiter == vhost || pool->is_within_share(waiter));
     };
-    return pool == &pools_[size_class] && pool->held_by(vhost) > 0 &&
+    return pool == &pools_[size_class] && pool->reserved_by(vhost) > 0 &&
            std::ranges::any_of(lines_[size_class], waits_for_it);
   });
 }

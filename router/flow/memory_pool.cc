@@ -11,14 +11,14 @@ void MemoryPool::set_capacity(std::uint64_t bytes) {
   capacity_ = bytes;
 }
 
-std::uint64_t MemoryPool::held_by(std::string_view vhost) const {
+std::uint64_t MemoryPool::reserved_by(std::string_view vhost) const {
   const auto found = accounts_.find(vhost);
   return found == accounts_.end() ? 0 : found->second->bytes;
 }
 
 std::uint64_t MemoryPool::room_for(std::string_view vhost) const {
   // Taking memory also shrinks what is free, so only half of the difference is available.
-  return (free() - std::min(free(), held_by(vhost))) / 2;
+  return (free() - std::min(free(), reserved_by(vhost))) / 2;
 }
 
 Reservation MemoryPool::reserve(std::string_view vhost, std::uint64_t bytes) {

@@ -24,12 +24,12 @@ class MemoryPool {
   void set_capacity(std::uint64_t bytes);
   std::uint64_t capacity() const { return capacity_; }
   std::uint64_t used() const { return used_; }
-  std::uint64_t held_by(std::string_view vhost) const;
+  std::uint64_t reserved_by(std::string_view vhost) const;
 
   /// Returns how much more the virtual host may take before it holds as much as is free.
   std::uint64_t room_for(std::string_view vhost) const;
   /// Returns true if the virtual host holds no more than is free.
-  bool is_within_share(std::string_view vhost) const { return held_by(vhost) <= free(); }
+  bool is_within_share(std::string_view vhost) const { return reserved_by(vhost) <= free(); }
   /// Returns true if the virtual host may take `bytes` for one message.
   bool fits(std::string_view vhost, std::uint64_t bytes) const {
     return bytes <= free() && is_within_share(vhost);

@@ -145,7 +145,7 @@ void close_largest_sessions(OverloadPlan& plan, std::uint64_t excess) {
     const std::uint64_t step = std::max<std::uint64_t>(1, std::bit_floor(bytes) / 32);
     return std::pair(bytes - bytes % step, one->id);
   });
-  plan.close_until(excess, holders, all_bytes_of, Closure::Reason::kHoldsTheMost);
+  plan.close_until(excess, holders, all_bytes_of, Closure::Reason::kUsesTheMost);
 }
 
 }  // namespace

@@ -61,7 +61,7 @@ struct Closure {
     kStalledUpload,
     kTooManyBlocked,
     kTooManySessions,
-    kHoldsTheMost,
+    kUsesTheMost,
   };
   const SessionLoad* session;
   Reason reason;

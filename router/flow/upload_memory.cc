@@ -17,14 +17,15 @@ std::uint64_t line_size_of(std::uint64_t bytes) {
 
 }  // namespace
 
-void UploadMemory::update(std::uint64_t budget, std::uint64_t held_bytes, BytesByVhost draining) {
+void UploadMemory::update(std::uint64_t budget, std::uint64_t charged_bytes,
+                          BytesByVhost draining) {
   const std::uint64_t eighth = budget / 8;
-  const std::uint64_t other_bytes = held_bytes - std::min(held_bytes, used_bytes());
+  const std::uint64_t other_bytes = charged_bytes - std::min(charged_bytes, used_bytes());
   const auto left_of = [&](std::uint64_t bytes) { return bytes - std::min(bytes, other_bytes); };
   large_pool_.set_capacity(left_of(6 * eighth));
   medium_pool_.set_capacity(std::min(eighth, left_of(7 * eighth)));
   budget_ = budget;
-  held_bytes_ = held_bytes;
+  charged_bytes_ = charged_bytes;
   draining_ = std::move(draining);
   draining_bytes_ = 0;
   for (const auto& [vhost, bytes] : draining_) draining_bytes_ += bytes;
@@ -50,7 +51,7 @@ bool UploadMemory::allows_excess(const LineKey& key) const {
   const auto own = draining_.find(vhost);
   const bool has_backlog = own != draining_.end() && own->second >= budget_ / 16;
   const std::uint64_t margin = std::min(max_bytes, budget_ / 16) * (has_backlog ? 4 : 1);
-  return held_bytes_ + margin < budget_;
+  return charged_bytes_ + margin < budget_;
 }
 
 MemoryPool* UploadMemory::find_room(const Upload& upload) {
@@ -89,7 +90,7 @@ void UploadMemory::serve(const LineKey& key, Line& line) {
                       return one.second->is_waiting_;
                     })->second;
   line.unlimited = &oldest;
-  held_bytes_ += std::min(key.second, budget_ / 16);
+  charged_bytes_ += std::min(key.second, budget_ / 16);
   resume(oldest, own_pool(oldest.size_class()));
 }
 

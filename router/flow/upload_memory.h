@@ -31,9 +31,9 @@ class UploadMemory {
   /// `time` must outlive this object.
   UploadMemory(std::uint64_t budget, const LoopTime& time) : time_(time) { update(budget, 0, {}); }
 
-  /// Sizes the pools by what the sessions leave of their `budget`. They hold `held_bytes`,
+  /// Sizes the pools by what the sessions leave of their `budget`. They use `charged_bytes`,
   /// including their uploads. Of those, `draining` are publishes that will soon have an outcome.
-  void update(std::uint64_t budget, std::uint64_t held_bytes, BytesByVhost draining);
+  void update(std::uint64_t budget, std::uint64_t charged_bytes, BytesByVhost draining);
   /// Resumes the uploads that fit. Call before the connections have their turns.
   void end_iteration();
 
@@ -73,7 +73,7 @@ class UploadMemory {
   std::uint64_t last_ticket_ = 0;
   std::size_t waiter_count_ = 0;
   std::uint64_t budget_ = 0;
-  std::uint64_t held_bytes_ = 0;  // includes the excess that was allowed since update()
+  std::uint64_t charged_bytes_ = 0;  // includes the excess that was allowed since update()
   BytesByVhost draining_;
   std::uint64_t draining_bytes_ = 0;  // the sum of `draining_`
   bool has_changed_ = false;          // since the waiters were last served

@@ -67,7 +67,7 @@ std::string text_of(Closure::Reason reason, std::uint64_t bytes) {
     case Closure::Reason::kTooManySessions:
       return "the router is short of memory for its sessions; use another, or raise its "
              "memory_limit";
-    case Closure::Reason::kHoldsTheMost:
+    case Closure::Reason::kUsesTheMost:
       break;
   }
   return fmt::format(
@@ -95,14 +95,14 @@ std::uint64_t MemoryGovernor::awaited_bytes_of(const Session& session) const {
 }
 
 std::uint64_t MemoryGovernor::own_bytes_of(const Session& session) const {
-  return session.ledger()->held_bytes() + deliveries_.held_bytes(session) +
+  return session.ledger()->memory_bytes() + deliveries_.memory_bytes(session) +
          session.output().unsent_bytes();
 }
 
 void MemoryGovernor::review() {
   input_bytes_ = 0;
   ticks_ = 0;
-  held_ = sessions_.idle_bytes();
+  charged_bytes_ = sessions_.idle_bytes();
   std::uint64_t shared = 0;
   UploadMemory::BytesByVhost draining;
   bool has_blocked = false;
@@ -111,24 +111,25 @@ void MemoryGovernor::review() {
   sessions_.for_each_active([&](Session& session) {
     if (!session.open() || session.ended()) return;
     const std::uint64_t bytes = own_bytes_of(session);
-    held_ += bytes;
+    charged_bytes_ += bytes;
     shared += session.shared_bytes();
     const PublishLedger& ledger = *session.ledger();
     if (ledger.recent_bytes > 0 || ledger.unconfirmed() > 0) {
       publishers.push_back(&session);
       has_blocked |= ledger.is_blocked(time_.now);
-      if (!ledger.is_blocked(time_.now)) draining[session.identity().vhost] += ledger.held_bytes();
-    } else if (ledger.held_bytes() == 0 && session.output().is_idle()) {
+      if (!ledger.is_blocked(time_.now))
+        draining[session.identity().vhost] += ledger.memory_bytes();
+    } else if (ledger.memory_bytes() == 0 && session.output().is_idle()) {
       idle.emplace_back(&session, bytes);
     }
   });
   // Each shared body counts once. The account also has those of sessions that have already ended,
   // and closing others would not release them any sooner.
-  held_ += std::min(shared, sessions_.shared_bodies().used());
+  charged_bytes_ += std::min(shared, sessions_.shared_bodies().used());
   for (const auto& [session, bytes] : idle) sessions_.set_idle(*session, bytes);
   std::uint64_t excess_sessions = 0;
   if (const auto measured = std::exchange(measured_, std::nullopt)) {
-    other_bytes_ = left_after(*measured, held_);
+    other_bytes_ = left_after(*measured, charged_bytes_);
     budget_ = std::clamp(left_after(shares_.process_bytes(), other_bytes_),
                          shares_.min_session_bytes(), shares_.max_session_bytes());
     excess_sessions = count_excess_sessions();
@@ -136,7 +137,7 @@ void MemoryGovernor::review() {
   enforce_limits(excess_sessions, has_blocked);
   send_windows(publishers);
   delivery_memory_.set_budget(budget_);
-  upload_memory_.update(budget_, held_, std::move(draining));
+  upload_memory_.update(budget_, charged_bytes_, std::move(draining));
   for (const SessionId id : upload_memory_.waiting_sessions()) {
     if (const Session* const session = sessions_.find(id))
       session->ledger()->report_throttle(v1::THROTTLE_ROUTER_MEMORY, time_.now);
@@ -179,7 +180,7 @@ void MemoryGovernor::send_windows(const std::vector<Session*>& publishers) {
                                 : blocked_by_vhost[publishers[i]->identity().vhost];
     const std::uint64_t rivals = publishers.size() - all_blocked.sessions + blocked.sessions;
     // Windows close well before sessions are, and leave a share for the next publisher.
-    std::uint64_t share = left_after(budget_ - budget_ / 4, held_) / (rivals + 1);
+    std::uint64_t share = left_after(budget_ - budget_ / 4, charged_bytes_) / (rivals + 1);
     // A window cannot be taken back when a disk fills up, and the input that waits behind it takes
     // up to twice as much memory again. So keep it small for every publisher that could be blocked.
     if (ledger.may_block) {
@@ -220,7 +221,7 @@ void MemoryGovernor::enforce_limits(std::uint64_t excess_sessions, bool has_bloc
       return time_.now > reader.second.checked_at + kMaxCheckInterval;
     });
   }
-  const std::uint64_t excess_bytes = left_after(held_, ceiling());
+  const std::uint64_t excess_bytes = left_after(charged_bytes_, ceiling());
   const bool is_short = excess_bytes > 0 || excess_sessions > 0;
   if (!is_short && !has_blocked && !checks_readers && stalled_uploads.empty()) return;
 

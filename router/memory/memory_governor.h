@@ -59,8 +59,8 @@ class MemoryGovernor {
     return other_bytes_ <= shares_.lightweight_admission_bytes();
   }
   std::uint64_t limit() const { return shares_.limit; }
-  /// Returns the memory that all sessions held at the last review.
-  std::uint64_t held_bytes() const { return held_; }
+  /// Returns the memory that was charged to all sessions at the last review.
+  std::uint64_t charged_bytes() const { return charged_bytes_; }
   /// Returns the number of sessions closed for lack of memory since the router started.
   std::uint64_t shed_sessions() const { return shed_sessions_; }
 
@@ -103,9 +103,9 @@ class MemoryGovernor {
   BulkWindow bulk_window_;
   std::uint64_t budget_ = shares_.max_session_bytes();
   std::uint64_t max_sessions_ = UINT64_MAX;
-  std::uint64_t held_ = 0;
+  std::uint64_t charged_bytes_ = 0;
   std::optional<std::uint64_t> measured_;
-  std::uint64_t other_bytes_ = 0;  // the last measurement, without `held_`
+  std::uint64_t other_bytes_ = 0;  // the last measurement, without `charged_bytes_`
   std::uint64_t input_bytes_ = 0;  // since the last review
   std::uint64_t ticks_ = 0;        // since the last review
   std::uint64_t shed_sessions_ = 0;

@@ -22,19 +22,19 @@ RequestPool::Reservation RequestPool::reserve(SessionId session, const v1::Reque
   // Measuring uses reflection, so skip it for short requests.
   std::uint64_t bytes =
       kBookkeepingBytes + (request.ByteSizeLong() > 128 ? request.SpaceUsedLong() : 0);
-  const auto found = held_.find(session);
-  const std::uint64_t own = found == held_.end() ? 0 : found->second;
+  const auto found = reserved_.find(session);
+  const std::uint64_t own = found == reserved_.end() ? 0 : found->second;
   if ((own > 0 || bytes > kSmallBytes) && own + total_ + bytes > limit_) return nullptr;
   // Browsing consumes nothing, so a client could ask for the same large reply any number of times.
   if (request.has_browse() && !is_left_to_the_node(request.browse(), own == 0))
     bytes += std::clamp<std::uint64_t>(request.browse().max_bytes(), 1 << 20, 8 << 20);
   // These pages wait in memory for the nodes, or come from them.
   if (request.has_list_vhosts() || request.has_list_segments()) bytes += 256 << 10;
-  held_[session] += bytes;
+  reserved_[session] += bytes;
   total_ += bytes;
   return Reservation(this, [this, session, bytes](void*) {
     total_ -= bytes;
-    if ((held_[session] -= bytes) == 0) held_.erase(session);
+    if ((reserved_[session] -= bytes) == 0) reserved_.erase(session);
   });
 }
 

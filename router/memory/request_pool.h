@@ -25,7 +25,7 @@ class RequestPool {
  private:
   const std::uint64_t limit_;
   std::uint64_t total_ = 0;
-  std::unordered_map<SessionId, std::uint64_t> held_;
+  std::unordered_map<SessionId, std::uint64_t> reserved_;
 };
 
 }  // namespace segue::router

@@ -131,7 +131,7 @@ bool BatchSubmitter::is_uniform(const IncomingBatch& incoming) const {
 
 // Estimates the memory, and with it the time, needed to split the batch among its queues.
 bool BatchSubmitter::fan_out_fits(const IncomingBatch& incoming) const {
-  // A shard's headers are held in the pending publish, in the outbox and in the serialized frame.
+  // A shard's headers are stored in the pending publish, in the outbox and in the serialized frame.
   constexpr std::uint64_t kCopies = 3;
   std::uint64_t bytes = incoming.route_bytes;
   const MessageBatch& batch = *incoming.batch;
@@ -338,9 +338,9 @@ void BatchSubmitter::submit(IncomingBatch& incoming, Part whole) {
   publish->received_at = context_.time.now;
   publish->waits_for_space = incoming.received.waits_for_space;
   publish->cost = publish->bodies.size() + kMessageCost * publish->count;
-  const std::uint64_t held_bytes =
+  const std::uint64_t header_bytes =
       wire.batch().size() + part.positions.size() * sizeof(part.positions[0]);
-  std::uint64_t overhead = PendingPublish::kBookkeepingBytes + held_bytes;
+  std::uint64_t overhead = PendingPublish::kBookkeepingBytes + header_bytes;
   if (split != nullptr && !part.positions.empty()) overhead += publish->cost;
   for (const v1::QueueTarget& target : wire.targets()) {
     const std::uint32_t messages = target.messages().empty()
@@ -359,7 +359,7 @@ void BatchSubmitter::submit(IncomingBatch& incoming, Part whole) {
         header_window_.reserve(incoming.session.identity().vhost, wire.batch().size());
   }
   publish->positions = std::move(part.positions);
-  publish->memory = ledger->charge_batch(held_bytes, overhead);
+  publish->memory = ledger->charge_batch(header_bytes, overhead);
   partitions_.submit(std::move(publish));
 }
 

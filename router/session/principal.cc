@@ -80,7 +80,7 @@ bool Rights::has_any_pattern(std::string_view vhost) const {
 
 std::vector<std::string> Rights::list(std::string_view vhost, std::string_view object) const {
   if (!may_enter(vhost)) return {};
-  std::vector<std::string> held = {"access"};
+  std::vector<std::string> rights = {"access"};
   const v1::PermissionDefinition* const granted = users_.find_permission(vhost, name());
   const auto add = [&](const char* title, Right right, const std::string& pattern) {
     const auto grants = [&](const TokenGrant::Scope& scope) { return scope.right == right; };
@@ -88,13 +88,13 @@ std::vector<std::string> Rights::list(std::string_view vhost, std::string_view o
     if (!object.empty()    ? may(vhost, right, object)
         : principal_.token ? has_scope(vhost, grants)
                            : has_role(kAdministratorTag) || !(pattern.empty() || pattern == "^$"))
-      held.emplace_back(title);
+      rights.emplace_back(title);
   };
   const auto& patterns = granted ? *granted : v1::PermissionDefinition::default_instance();
   add("configure", Right::kConfigure, patterns.configure());
   add("write", Right::kWrite, patterns.write());
   add("read", Right::kRead, patterns.read());
-  return held;
+  return rights;
 }
 
 Pattern::Match Rights::match(std::string_view vhost, Right right, std::string_view object) const {

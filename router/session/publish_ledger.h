@@ -148,7 +148,7 @@ class PublishLedger {
   TimePoint blocked_since() const { return blocked_since_; }
 
   /// Returns the memory used by the unconfirmed publishes and the operations behind them.
-  std::uint64_t held_bytes() const {
+  std::uint64_t memory_bytes() const {
     return options_.credit_bytes + published_bytes_ - granted_bytes_ + charged_bytes_;
   }
   /// Returns the average memory that this session has used per byte of credit.

@@ -46,7 +46,7 @@ TEST_F(OverloadPolicyTest, ShortageClosesTheLargestSessionsOfTheLargestVirtualHo
   add("shop", 500);
   for (const std::uint64_t bytes : {300u, 200u, 300u, 100u}) add("fleet", bytes);
   limits_.excess_bytes = 400;
-  EXPECT_EQ(closed(), (Closed{{2, Reason::kHoldsTheMost}, {4, Reason::kHoldsTheMost}}));
+  EXPECT_EQ(closed(), (Closed{{2, Reason::kUsesTheMost}, {4, Reason::kUsesTheMost}}));
 }
 
 TEST_F(OverloadPolicyTest, TheLimitsOnBlockedPublishersSpareTheSmallerVirtualHost) {

@@ -40,7 +40,7 @@ class RouterMemoryTest : public RouterFixture {
   std::optional<TestClient> modest;
 };
 
-TEST_F(RouterMemoryTest, ClosesOnlyTheSessionThatHoldsTheMost) {
+TEST_F(RouterMemoryTest, ClosesOnlyTheSessionThatUsesTheMost) {
   greedy->publish_to("a", 1, 1, std::string(kLimit / 3, 'x'));
   advance({});
   EXPECT_TRUE(greedy->quiet());
