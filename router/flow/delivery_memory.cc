@@ -49,17 +49,17 @@ Status DeliveryMemory::on_event(Node& node, const v1::ConsumerEvent& event) {
 }
 
 Status DeliveryMemory::on_demand(Node& node, const v1::CreditDemand& request) {
-  if (request.size_class() >= lines_.size() || request.bytes() > UINT32_MAX)
+  if (request.size_class() >= wait_queues_.size() || request.bytes() > UINT32_MAX)
     return Status(Code::kFrameError, "a demand for credit has an invalid size");
-  Line& line = lines_[request.size_class()];
-  auto demand = std::ranges::find_if(line, [&](const Demand& earlier) {
+  WaitQueue& waiters = wait_queues_[request.size_class()];
+  auto demand = std::ranges::find_if(waiters, [&](const Demand& earlier) {
     return earlier.node == &node && earlier.request.vhost() == request.vhost();
   });
-  if (demand == line.end()) demand = line.insert(demand, {&node, {}, time_.now});
+  if (demand == waiters.end()) demand = waiters.insert(demand, {&node, {}, time_.now});
   demand->request = request;
   has_new_demands_ = true;
   if (request.bytes() == 0) {
-    line.erase(demand);
+    waiters.erase(demand);
   } else {
     standing_.provide(node, request.vhost(), request.total_bytes());
   }
@@ -88,7 +88,8 @@ Reservation DeliveryMemory::take_granted(const Node& node, std::uint64_t id, std
 void DeliveryMemory::on_node_down(const Node& node) {
   standing_.on_node_down(node);
   std::erase_if(grants_, [&](const auto& grant) { return grant.second.node == &node; });
-  for (Line& line : lines_) line.remove_if([&](const Demand& one) { return one.node == &node; });
+  for (WaitQueue& waiters : wait_queues_)
+    waiters.remove_if([&](const Demand& one) { return one.node == &node; });
   has_new_demands_ = true;
 }
 
@@ -96,27 +97,29 @@ void DeliveryMemory::on_node_down(const Node& node) {
 
 void DeliveryMemory::end_iteration() {
   if (!bodies_.empty()) bodies_.release_unused(time_.now);
-  if (std::ranges::all_of(lines_, [](const Line& line) { return line.empty(); })) return;
+  if (std::ranges::all_of(wait_queues_, [](const WaitQueue& waiters) { return waiters.empty(); }))
+    return;
   bool has_changed = std::exchange(has_new_demands_, false);
   for (MemoryPool& pool : pools_) has_changed |= pool.take_released();
   if (!has_changed) return;
   MemoryPool& large_pool = pools_[kLargeMessage];
-  const Served large = serve(lines_[kLargeMessage], large_pool);
+  const Served large = serve(wait_queues_[kLargeMessage], large_pool);
   for (const SizeClass size_class : {kSmallMessage, kMediumMessage}) {
-    serve(lines_[size_class], pools_[size_class]);
+    serve(wait_queues_[size_class], pools_[size_class]);
     // Smaller messages may use what large ones leave, but must not keep one waiting.
-    if (large == Served::kAllThatMay) serve(lines_[size_class], large_pool);
+    if (large == Served::kAllWithinShare) serve(wait_queues_[size_class], large_pool);
   }
 }
 
-DeliveryMemory::Served DeliveryMemory::serve(Line& line, MemoryPool& pool) {
-  while (!line.empty()) {
-    const auto next = std::ranges::min_element(
-        line, {}, [&](const Demand& demand) { return pool.reserved_by(demand.request.vhost()); });
+DeliveryMemory::Served DeliveryMemory::serve(WaitQueue& waiters, MemoryPool& pool) {
+  while (!waiters.empty()) {
+    const auto next = std::ranges::min_element(waiters, {}, [&](const Demand& demand) {
+      return pool.reserved_by(demand.request.vhost());
+    });
     const std::string& vhost = next->request.vhost();
     // No later demand overtakes this one. An empty pool takes a message of any size.
     if (pool.used() > 0 && !pool.fits(vhost, next->request.bytes()))
-      return pool.is_within_share(vhost) ? Served::kPoolIsFull : Served::kAllThatMay;
+      return pool.is_within_share(vhost) ? Served::kPoolIsFull : Served::kAllWithinShare;
     const std::uint64_t bytes =
         std::max(next->request.bytes(),
                  std::min({next->request.total_bytes(), kMaxGrantBytes, pool.room_for(vhost)}));
@@ -128,9 +131,9 @@ DeliveryMemory::Served DeliveryMemory::serve(Line& line, MemoryPool& pool) {
     grant.mutable_demand()->set_number(next->request.number());
     grant.mutable_demand()->set_size_class(next->request.size_class());
     next->node->outbox.grant(std::move(grant));
-    line.erase(next);
+    waiters.erase(next);
   }
-  return Served::kAllThatMay;
+  return Served::kAllWithinShare;
 }
 
 void DeliveryMemory::on_tick() {
@@ -152,7 +155,7 @@ bool DeliveryMemory::is_awaited(const MemoryPool* pool, std::string_view vhost) 
              (waiter == vhost || pool->is_within_share(waiter));
     };
     return pool == &pools_[size_class] && pool->reserved_by(vhost) > 0 &&
-           std::ranges::any_of(lines_[size_class], waits_for_it);
+           std::ranges::any_of(wait_queues_[size_class], waits_for_it);
   });
 }
 
@@ -163,8 +166,8 @@ bool DeliveryMemory::is_awaited(std::string_view vhost) const {
 
 Duration DeliveryMemory::longest_wait() const {
   Duration longest{};
-  for (const Line& line : lines_) {
-    if (!line.empty()) longest = std::max(longest, time_.now - line.front().since);
+  for (const WaitQueue& waiters : wait_queues_) {
+    if (!waiters.empty()) longest = std::max(longest, time_.now - waiters.front().since);
   }
   return longest;
 }

@@ -63,26 +63,26 @@ class DeliveryMemory {
     v1::CreditDemand request;
     TimePoint since;
   };
-  using Line = std::list<Demand>;
+  using WaitQueue = std::list<Demand>;
   /// The unspent part of a grant that has answered a demand.
   struct Grant {
     const Node* node;
     Reservation credit;
   };
   enum class Served {
-    kAllThatMay,  // any remaining demand is of a virtual host that has used up its share
+    kAllWithinShare,  // only virtual hosts that have used up their share still wait
     kPoolIsFull,
   };
 
   Status on_demand(Node& node, const v1::CreditDemand& request);
-  Served serve(Line& line, MemoryPool& pool);
+  Served serve(WaitQueue& waiters, MemoryPool& pool);
   /// Returns the memory for a part of a Grant. It is empty if the node has no such credit.
   Reservation take_granted(const Node& node, std::uint64_t id, std::uint64_t bytes);
 
   const LoopTime& time_;
   MemoryPool standing_pool_;
   BySizeClass<MemoryPool> pools_;
-  BySizeClass<Line> lines_;  // in the order of arrival
+  BySizeClass<WaitQueue> wait_queues_;  // in the order of arrival
   std::uint64_t last_grant_ = 0;
   std::unordered_map<std::uint64_t, Grant> grants_;
   StandingCredit standing_{standing_pool_, last_grant_, time_};

@@ -10,8 +10,8 @@ namespace {
 /// An upload has stalled if less than a tenth of it arrives in this time.
 constexpr Duration kMaxUploadStall = std::chrono::seconds(30);
 
-/// Returns the nominal size of the line for a message of `bytes`.
-std::uint64_t line_size_of(std::uint64_t bytes) {
+/// Returns the nominal size of the wait queue for a message of `bytes`.
+std::uint64_t nominal_size_of(std::uint64_t bytes) {
   return size_class_of(bytes) == kLargeMessage ? std::bit_ceil(bytes) : 1 << 20;
 }
 
@@ -35,14 +35,14 @@ void UploadMemory::update(std::uint64_t budget, std::uint64_t charged_bytes,
 }
 
 bool UploadMemory::has_waiters(const std::string& vhost, SizeClass size_class) const {
-  const auto waits = [&](const auto& line) {
-    return size_class_of(line.first.second) == size_class && line.second.has_waiters();
+  const auto waits = [&](const auto& queue) {
+    return size_class_of(queue.first.second) == size_class && queue.second.has_waiters();
   };
-  return std::any_of(lines_.lower_bound({vhost, 0}), lines_.upper_bound({vhost, UINT64_MAX}),
-                     waits);
+  return std::any_of(wait_queues_.lower_bound({vhost, 0}),
+                     wait_queues_.upper_bound({vhost, UINT64_MAX}), waits);
 }
 
-bool UploadMemory::allows_excess(const LineKey& key) const {
+bool UploadMemory::allows_excess(const WaitQueueKey& key) const {
   // A slow disk must slow the uploads down. Memory that does not drain must not stop them for good.
   if (draining_bytes_ < budget_ / 8) return true;
   // The publishes may wait for one paused node. Leave room for smaller messages and for other
@@ -69,35 +69,35 @@ MemoryPool* UploadMemory::find_room(const Upload& upload) {
 
 void UploadMemory::end_iteration() {
   if (waiter_count_ == 0 || !std::exchange(has_changed_, false)) return;
-  for (auto& [key, line] : lines_) serve(key, line);
+  for (auto& [key, queue] : wait_queues_) serve(key, queue);
 }
 
-void UploadMemory::serve(const LineKey& key, Line& line) {
+void UploadMemory::serve(const WaitQueueKey& key, WaitQueue& queue) {
   const auto resume = [](Upload& upload, MemoryPool& pool) {
     upload.take_from(pool);
     upload.wake_();
   };
-  while (line.has_waiters()) {
+  while (queue.has_waiters()) {
     const auto& first =
-        line.before_last_step.empty() ? line.before_earlier_step : line.before_last_step;
+        queue.before_last_step.empty() ? queue.before_earlier_step : queue.before_last_step;
     Upload& next = *first.begin()->second;
     MemoryPool* const pool = find_room(next);
     if (pool == nullptr) break;
     resume(next, *pool);
   }
-  if (!line.has_waiters() || line.unlimited != nullptr || !allows_excess(key)) return;
-  Upload& oldest = *std::ranges::find_if(line.all, [](const auto& one) {
+  if (!queue.has_waiters() || queue.unlimited != nullptr || !allows_excess(key)) return;
+  Upload& oldest = *std::ranges::find_if(queue.all, [](const auto& one) {
                       return one.second->is_waiting_;
                     })->second;
-  line.unlimited = &oldest;
+  queue.unlimited = &oldest;
   charged_bytes_ += std::min(key.second, budget_ / 16);
   resume(oldest, own_pool(oldest.size_class()));
 }
 
 std::vector<SessionId> UploadMemory::waiting_sessions() const {
   std::vector<SessionId> sessions;
-  for (const auto& [key, line] : lines_) {
-    for (const auto& [ticket, upload] : line.all) {
+  for (const auto& [key, queue] : wait_queues_) {
+    for (const auto& [ticket, upload] : queue.all) {
       if (upload->is_waiting_) sessions.push_back(upload->session_);
     }
   }
@@ -109,13 +109,13 @@ std::set<SessionId> UploadMemory::stalled_sessions() const {
   if (waiter_count_ == 0) return sessions;
   // A virtual host that has used up its share waits only for its own sessions.
   std::set<const MemoryPool*> full_pools;
-  for (const auto& [key, line] : lines_) {
+  for (const auto& [key, queue] : wait_queues_) {
     const MemoryPool& pool =
         size_class_of(key.second) == kLargeMessage ? large_pool_ : medium_pool_;
-    if (line.has_waiters() && pool.is_within_share(key.first)) full_pools.insert(&pool);
+    if (queue.has_waiters() && pool.is_within_share(key.first)) full_pools.insert(&pool);
   }
-  for (const auto& [key, line] : lines_) {
-    for (const auto& [ticket, upload] : line.all) {
+  for (const auto& [key, queue] : wait_queues_) {
+    for (const auto& [ticket, upload] : queue.all) {
       if (!upload->has_stalled()) continue;
       const MemoryPool* const pool = upload->reservation_.pool();
       if (full_pools.contains(pool) ||
@@ -132,20 +132,20 @@ Upload::Upload(UploadMemory& memory, SessionId session, const std::string& vhost
                std::uint64_t max_bytes, std::function<void()> wake)
     : memory_(memory),
       session_(session),
-      line_(memory.lines_.try_emplace({vhost, line_size_of(max_bytes)}).first),
+      wait_queue_(memory.wait_queues_.try_emplace({vhost, nominal_size_of(max_bytes)}).first),
       ticket_(++memory.last_ticket_),
       wake_(std::move(wake)),
       reservation_(memory.own_pool(size_class()).reserve(vhost, 0)),
       progressed_at_(memory.time_.now) {
-  line_->second.all.emplace(ticket_, this);
+  wait_queue_->second.all.emplace(ticket_, this);
 }
 
 Upload::~Upload() {
   end_wait();
-  UploadMemory::Line& line = line_->second;
-  if (line.unlimited == this) line.unlimited = nullptr;
-  line.all.erase(ticket_);
-  if (line.all.empty()) memory_.lines_.erase(line_);
+  UploadMemory::WaitQueue& queue = wait_queue_->second;
+  if (queue.unlimited == this) queue.unlimited = nullptr;
+  queue.all.erase(ticket_);
+  if (queue.all.empty()) memory_.wait_queues_.erase(wait_queue_);
   memory_.has_changed_ = true;
 }
 
@@ -155,14 +155,14 @@ bool Upload::reserve(std::uint64_t used_bytes, std::uint64_t wanted_bytes, bool 
   end_wait();
   if (wanted_bytes <= reservation_.bytes()) return true;
   wanted_bytes_ = wanted_bytes;
-  UploadMemory::Line& line = line_->second;
-  MemoryPool* pool = line.has_waiters() ? nullptr : memory_.find_room(*this);
-  if (line.unlimited == this) pool = &memory_.own_pool(size_class());
+  UploadMemory::WaitQueue& queue = wait_queue_->second;
+  MemoryPool* pool = queue.has_waiters() ? nullptr : memory_.find_room(*this);
+  if (queue.unlimited == this) pool = &memory_.own_pool(size_class());
   if (pool != nullptr) {
     take_from(*pool);
     return true;
   }
-  (is_last_step ? line.before_last_step : line.before_earlier_step).emplace(ticket_, this);
+  (is_last_step ? queue.before_last_step : queue.before_earlier_step).emplace(ticket_, this);
   is_waiting_ = true;
   ++memory_.waiter_count_;
   memory_.has_changed_ = true;
@@ -170,7 +170,8 @@ bool Upload::reserve(std::uint64_t used_bytes, std::uint64_t wanted_bytes, bool 
 }
 
 bool Upload::suits(std::uint64_t total) const {
-  return size_class_of(total) == size_class() && line_size_of(total) <= line_->first.second;
+  return size_class_of(total) == size_class() &&
+         nominal_size_of(total) <= wait_queue_->first.second;
 }
 
 void Upload::take_from(MemoryPool& pool) {
@@ -180,8 +181,8 @@ void Upload::take_from(MemoryPool& pool) {
 
 void Upload::end_wait() {
   if (!std::exchange(is_waiting_, false)) return;
-  line_->second.before_last_step.erase(ticket_);
-  line_->second.before_earlier_step.erase(ticket_);
+  wait_queue_->second.before_last_step.erase(ticket_);
+  wait_queue_->second.before_earlier_step.erase(ticket_);
   --memory_.waiter_count_;
 }
 

@@ -21,9 +21,9 @@ class Upload;
 /// docs/design/flow-control.md.
 ///
 /// An upload reserves memory in steps, as its bytes arrive. Without memory its socket is not read.
-/// A virtual host has one line for medium messages, and one for each power of two above. In a line,
-/// uploads that need only their last step come first, and the oldest may exceed the limit. So one
-/// always finishes, and slow uploads do not stop those of another size. Not thread-safe.
+/// A virtual host has one wait queue for medium messages, and one for each power of two above. In
+/// each, uploads that need only their last step come first, and the oldest may exceed the limit. So
+/// one always finishes, and slow uploads do not stop those of another size. Not thread-safe.
 class UploadMemory {
  public:
   using BytesByVhost = std::map<std::string, std::uint64_t, std::less<>>;
@@ -46,7 +46,7 @@ class UploadMemory {
   friend class Upload;
 
   /// The uploads of one virtual host and range of sizes. They are listed by age, oldest first.
-  struct Line {
+  struct WaitQueue {
     std::map<std::uint64_t, Upload*> all;
     std::map<std::uint64_t, Upload*> before_last_step;     // waiting
     std::map<std::uint64_t, Upload*> before_earlier_step;  // waiting
@@ -54,7 +54,7 @@ class UploadMemory {
 
     bool has_waiters() const { return !before_last_step.empty() || !before_earlier_step.empty(); }
   };
-  using LineKey = std::pair<std::string, std::uint64_t>;  // the virtual host and largest size
+  using WaitQueueKey = std::pair<std::string, std::uint64_t>;  // the virtual host and largest size
 
   /// Returns the pool that has the memory which `upload` wants, or null.
   MemoryPool* find_room(const Upload& upload);
@@ -63,13 +63,13 @@ class UploadMemory {
   }
   bool has_waiters(const std::string& vhost, SizeClass size_class) const;
   /// Returns true if the sessions' budget has room for an upload beyond the limit of its pool.
-  bool allows_excess(const LineKey& key) const;
-  void serve(const LineKey& key, Line& line);
+  bool allows_excess(const WaitQueueKey& key) const;
+  void serve(const WaitQueueKey& key, WaitQueue& queue);
 
   const LoopTime& time_;
   MemoryPool medium_pool_;
   MemoryPool large_pool_;
-  std::map<LineKey, Line> lines_;
+  std::map<WaitQueueKey, WaitQueue> wait_queues_;
   std::uint64_t last_ticket_ = 0;
   std::size_t waiter_count_ = 0;
   std::uint64_t budget_ = 0;
@@ -101,14 +101,14 @@ class Upload {
   void note_progress(std::uint64_t received, std::uint64_t total, bool is_paused);
   /// Returns the value of the last note_progress().
   std::uint64_t received_bytes() const { return received_bytes_; }
-  /// Returns true if a message of `total` bytes may stay in this upload's line.
+  /// Returns true if a message of `total` bytes may stay in this upload's wait queue.
   bool suits(std::uint64_t total) const;
 
  private:
   friend class UploadMemory;
 
-  const std::string& vhost() const { return line_->first.first; }
-  SizeClass size_class() const { return size_class_of(line_->first.second); }
+  const std::string& vhost() const { return wait_queue_->first.first; }
+  SizeClass size_class() const { return size_class_of(wait_queue_->first.second); }
   bool has_stalled() const;
   /// Ends any wait, and makes the reservation `wanted_bytes_` of `pool`.
   void take_from(MemoryPool& pool);
@@ -116,7 +116,7 @@ class Upload {
 
   UploadMemory& memory_;
   const SessionId session_;
-  const std::map<UploadMemory::LineKey, UploadMemory::Line>::iterator line_;
+  const std::map<UploadMemory::WaitQueueKey, UploadMemory::WaitQueue>::iterator wait_queue_;
   const std::uint64_t ticket_;
   const std::function<void()> wake_;
   Reservation reservation_;

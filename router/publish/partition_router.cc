@@ -125,19 +125,20 @@ void PartitionRouter::submit(std::unique_ptr<PendingPublish> publish) {
   end_one(*whole);
 }
 
-PartitionRouter::Line& PartitionRouter::add_waiting(QueueId queue, Piece piece) {
+PartitionRouter::SendQueue& PartitionRouter::add_waiting(QueueId queue, Piece piece) {
   const Key key{piece.whole->original.ledger->options().session, queue};
-  Line& line = lines_[key];
-  if (line.waiting.empty()) line.waiting_since = time_.now;
+  SendQueue& send_queue = send_queues_[key];
+  if (send_queue.waiting.empty()) send_queue.waiting_since = time_.now;
   ++piece.whole->unanswered;
-  line.waiting.push_back(std::move(piece));
-  return line;
+  send_queue.waiting.push_back(std::move(piece));
+  return send_queue;
 }
 
 bool PartitionRouter::has_waiting_before(SessionId session, QueueId queue,
                                          std::uint64_t end_seq) const {
-  const auto line = lines_.find({session, queue});
-  return line != lines_.end() && std::ranges::any_of(line->second.waiting, [&](const Piece& piece) {
+  const auto send_queue = send_queues_.find({session, queue});
+  return send_queue != send_queues_.end() &&
+         std::ranges::any_of(send_queue->second.waiting, [&](const Piece& piece) {
            return piece.whole->original.seq(piece.positions.front()) < end_seq;
          });
 }
@@ -154,28 +155,30 @@ bool PartitionRouter::awaits_first_split(const v1::QueueDefinition& queue) {
 }
 
 void PartitionRouter::advance(const Key& key) {
-  Line& line = lines_.at(key);
+  SendQueue& send_queue = send_queues_.at(key);
   const v1::QueueDefinition* const queue = catalog_.state().find_queue(key.second);
   // The refusal of a sealed partition can arrive before the catalog change that sealed it.
-  const bool is_behind = queue != nullptr && line.sealed != 0 && is_open(*queue, line.sealed);
-  bool must_wait = is_behind && time_.now - line.waiting_since < timeout_;
+  const bool is_behind =
+      queue != nullptr && send_queue.sealed != 0 && is_open(*queue, send_queue.sealed);
+  bool must_wait = is_behind && time_.now - send_queue.waiting_since < timeout_;
   if (queue != nullptr && !is_behind) {
-    const bool is_outdated = line.sealed != 0 || line.partition_set != queue->partitions(0).id();
-    must_wait = (is_outdated && line.in_flight > 0) || awaits_first_split(*queue);
+    const bool is_outdated =
+        send_queue.sealed != 0 || send_queue.partition_set != queue->partitions(0).id();
+    must_wait = (is_outdated && send_queue.in_flight > 0) || awaits_first_split(*queue);
   }
   if (must_wait) {
-    if (!line.waiting.empty())
-      line.waiting[0].whole->original.ledger->report_throttle(v1::THROTTLE_RESIZE, time_.now);
+    if (!send_queue.waiting.empty())
+      send_queue.waiting[0].whole->original.ledger->report_throttle(v1::THROTTLE_RESIZE, time_.now);
     blocked_.insert(key);
     return;
   }
   blocked_.erase(key);
-  std::vector<Piece> pieces = std::exchange(line.waiting, {});
+  std::vector<Piece> pieces = std::exchange(send_queue.waiting, {});
   std::ranges::stable_sort(pieces, {}, [](const Piece& piece) {
     return piece.whole->original.seq(piece.positions.front());
   });
-  line.sealed = 0;
-  ++line.in_flight;  // keeps the line if a shard rejects a part at once
+  send_queue.sealed = 0;
+  ++send_queue.in_flight;  // keeps the entry if a shard rejects a part at once
   for (const Piece& piece : pieces) {
     if (is_behind) {
       add_refusal(*piece.whole, key.second, piece.positions,
@@ -183,14 +186,15 @@ void PartitionRouter::advance(const Key& key) {
                              "the queue was resized, but this router cannot reach the catalog to "
                              "learn its new partitions"));
     } else if (queue != nullptr) {
-      send(*queue, piece, line);
+      send(*queue, piece, send_queue);
     }
     end_one(*piece.whole);
   }
-  if (--line.in_flight == 0) lines_.erase(key);
+  if (--send_queue.in_flight == 0) send_queues_.erase(key);
 }
 
-void PartitionRouter::send(const v1::QueueDefinition& queue, const Piece& piece, Line& line) {
+void PartitionRouter::send(const v1::QueueDefinition& queue, const Piece& piece,
+                           SendQueue& send_queue) {
   const PendingPublish& original = piece.whole->original;
   const MessageBatch& batch = *piece.whole->batch;
   const Partitioner partitioner(queue);
@@ -207,7 +211,7 @@ void PartitionRouter::send(const v1::QueueDefinition& queue, const Piece& piece,
     if (!hash) hash = partitioner.hash(piece.whole->keys.of(position));
     by_index[partitioner.choose(*hash, block).index()].push_back(position);
   }
-  line.partition_set = queue.partitions(0).id();
+  send_queue.partition_set = queue.partitions(0).id();
   const std::string key_source = fmt::format(" {:x}", xxh3_64(queue.key_source()) >> 16);
   // If so, the numbers that one part skips all belong to other partitions.
   const bool is_consecutive =
@@ -229,7 +233,7 @@ void PartitionRouter::send(const v1::QueueDefinition& queue, const Piece& piece,
     target.set_is_partition(true);
     part->partition_of = QueueId(queue.id());
     part->required_index = catalog_.required_index_for(QueueId(partition.id()));
-    ++line.in_flight;
+    ++send_queue.in_flight;
     send_part(piece.whole, std::move(part));
   }
 }
@@ -292,9 +296,10 @@ void PartitionRouter::on_refused(const PendingPublish& publish, const v1::Error&
 }
 
 void PartitionRouter::end_part(const PendingPublish& part) {
-  const auto line = lines_.find({part.ledger->options().session, part.partition_of});
-  if (line != lines_.end() && --line->second.in_flight == 0 && line->second.waiting.empty())
-    lines_.erase(line);
+  const auto send_queue = send_queues_.find({part.ledger->options().session, part.partition_of});
+  if (send_queue != send_queues_.end() && --send_queue->second.in_flight == 0 &&
+      send_queue->second.waiting.empty())
+    send_queues_.erase(send_queue);
 }
 
 void PartitionRouter::end_one(PartitionedPublish& whole) {
@@ -305,8 +310,8 @@ void PartitionRouter::end_one(PartitionedPublish& whole) {
 
 void PartitionRouter::forget(PublishLedger& ledger) {
   const SessionId session = ledger.options().session;
-  for (auto at = lines_.lower_bound({session, QueueId()});
-       at != lines_.end() && at->first.first == session; at = lines_.erase(at))
+  for (auto at = send_queues_.lower_bound({session, QueueId()});
+       at != send_queues_.end() && at->first.first == session; at = send_queues_.erase(at))
     blocked_.erase(at->first);
   shards_.forget(ledger);
 }
@@ -318,7 +323,7 @@ void PartitionRouter::end_iteration() {
   }
   if (blocked_.empty()) return;
   for (const Key& key : std::exchange(blocked_, {})) {
-    if (lines_.contains(key)) advance(key);
+    if (send_queues_.contains(key)) advance(key);
   }
 }
 

@@ -60,7 +60,7 @@ class PartitionRouter final : private InflightPublishes::Listener {
     std::vector<std::uint32_t> positions;  // in the batch of `whole`, ascending
   };
   /// The unanswered messages of one session for one partitioned queue.
-  struct Line {
+  struct SendQueue {
     std::vector<Piece> waiting;
     std::size_t in_flight = 0;
     std::uint64_t partition_set = 0;  // of the publishes in flight: its first partition's id
@@ -79,12 +79,12 @@ class PartitionRouter final : private InflightPublishes::Listener {
   }
 
   static Whole make_whole(PendingPublish publish);
-  Line& add_waiting(QueueId queue, Piece piece);
-  /// Sends or rejects the line's waiting messages if it can.
+  SendQueue& add_waiting(QueueId queue, Piece piece);
+  /// Sends or rejects the send queue's waiting messages if it can.
   void advance(const Key& key);
   /// Returns true while publishes from before the queue's first split may be on their way to it.
   bool awaits_first_split(const v1::QueueDefinition& queue);
-  void send(const v1::QueueDefinition& queue, const Piece& piece, Line& line);
+  void send(const v1::QueueDefinition& queue, const Piece& piece, SendQueue& send_queue);
   /// Offers messages again to a queue whose refusal the shard has repeated. They get a producer id
   /// for that queue alone, which detects further resends once it has accepted them.
   void send_alone(QueueId queue, const Piece& piece);
@@ -97,9 +97,9 @@ class PartitionRouter final : private InflightPublishes::Listener {
   const LoopTime& time_;
   InflightPublishes::Listener& listener_;
   InflightPublishes shards_;
-  std::map<Key, Line> lines_;
+  std::map<Key, SendQueue> send_queues_;
   std::vector<std::pair<QueueId, Piece>> retries_;  // for send_alone()
-  std::set<Key> blocked_;                           // the lines with waiting messages
+  std::set<Key> blocked_;                           // the keys with waiting messages
   std::map<QueueId, std::uint64_t> split_marks_;    // see InflightPublishes::mark()
 };
 

@@ -119,11 +119,11 @@ void PublishQueues::run() {
 }
 
 void PublishQueues::release_retained() {
-  for (auto& [vhost, line] : copies_) {
-    while (!line.empty() &&
-           (line.front().in_progress.expired() || context_.time.now >= line.front().deadline)) {
-      const auto found = queues_.find(line.front().session);
-      line.pop_front();
+  for (auto& [vhost, waiting] : copies_) {
+    while (!waiting.empty() && (waiting.front().in_progress.expired() ||
+                                context_.time.now >= waiting.front().deadline)) {
+      const auto found = queues_.find(waiting.front().session);
+      waiting.pop_front();
       if (found == queues_.end()) continue;
       ++found->second.stored_copies;
       if (found->second.wait == PublishWait::kOrder) serve(found->first);

@@ -20,12 +20,12 @@ std::uint64_t UploadGate::room(const InputBuffer& input, const Session* session,
     upload_.reset();
     return UINT64_MAX;
   }
-  // A message that has ended must leave its position in line to the others.
+  // A message that has ended must not pass its position in the wait queue on to the next one.
   const bool is_new = upload_ == nullptr || received < upload_->received_bytes();
   const bool has_size = buffer.total > 0 && latest_.size <= buffer.total;
   if (is_new || !upload_->suits(total)) {
-    // A growing message must not pass through every line, because it could exceed the limit in
-    // each.
+    // A growing message must not pass through every wait queue, because it could exceed the limit
+    // in each.
     const bool is_unbounded = size_class_of(total) == kLargeMessage && !(is_new && has_size);
     upload_ =
         std::make_unique<Upload>(memory_, session->id(), session->identity().vhost,
