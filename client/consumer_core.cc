@@ -85,7 +85,7 @@ void ConsumerCore::wait_for_delivery(std::unique_lock<std::mutex>& lock,
 }
 
 void ConsumerCore::note_waiting(std::unique_lock<std::mutex>& lock) {
-  if (!window_ || withholds_) return;
+  if (!window_ || is_paused_) return;
   window_->on_waiting();
   if (!window_->is_too_small()) return;
   mark_dirty(lock, /*urgent=*/true);
@@ -274,20 +274,20 @@ void ConsumerCore::restart(std::uint64_t session, std::uint64_t number) {
   unreported_bytes_ = 0;
   settled_.clear();
   held_ = {};
-  withholds_ = false;
+  is_paused_ = false;
   if (window_) window_.emplace();
 }
 
-void ConsumerCore::withhold(bool withholds) {
+void ConsumerCore::set_paused(bool paused) {
   std::unique_lock lock(mutex_);
-  withholds_ = withholds && !options_.no_ack;
+  is_paused_ = paused && !options_.no_ack;
   lock.unlock();
-  if (!withholds) notify_ready();
+  if (!paused) notify_ready();
 }
 
-void ConsumerCore::release_withheld() {
+void ConsumerCore::release_if_paused() {
   std::unique_lock lock(mutex_);
-  if (!withholds_ || next_offset_ || buffer_.empty()) return;
+  if (!is_paused_ || next_offset_ || buffer_.empty()) return;
   release_buffered(0);
   mark_dirty(lock, /*urgent=*/true);
 }

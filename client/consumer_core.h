@@ -98,11 +98,12 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   /// Drops the buffered deliveries and fails waiting calls, because the connection has closed.
   void close(const Error& reason);
 
-  /// Withholds the buffered and further deliveries from the application, or hands them out again.
-  /// Has no effect with no_ack, where the buffer has the only copy. restart() ends it.
-  void withhold(bool withholds);
-  /// Releases the withheld deliveries. Keeps those of a stream, which would not deliver them again.
-  void release_withheld();
+  /// Pauses or resumes passing deliveries to the application. They stay in the buffer meanwhile.
+  /// Has no effect with no_ack, where the buffer has the only copy. restart() ends a pause.
+  void set_paused(bool paused);
+  /// Returns a paused consumer's buffered deliveries to their queue. Keeps the deliveries of a
+  /// stream, which would not deliver them again.
+  void release_if_paused();
   /// Returns true if the application has taken a delivery in this session, and not settled it.
   bool has_jobs() const;
   /// Returns true if take_outgoing() has settlements to return.
@@ -131,7 +132,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
     std::uint64_t received = 0;
   };
   /// Moves the unsent acks, rejects, requeues and flow-control update to `out`, and returns
-  /// nullopt. If `all` is false, may hold them back to build a larger batch. In that case, returns
+  /// nullopt. If `all` is false, may defer them to build a larger batch. In that case, returns
   /// the time at which to call again.
   std::optional<TimePoint> take_outgoing(std::uint64_t session, TimePoint now, bool all,
                                          Outgoing& out);
@@ -160,7 +161,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   /// Records that the I/O thread has work. Releases the lock.
   void mark_dirty(std::unique_lock<std::mutex>& lock, bool urgent);
   void run_handler();
-  bool has_available() const { return !buffer_.empty() && !withholds_; }
+  bool has_available() const { return !buffer_.empty() && !is_paused_; }
   bool is_ready_locked() const { return !stopped_ && (ended_ || has_available()); }
   /// Wakes the waiting threads and the poller. Requires that the lock is not held.
   void notify_ready();
@@ -193,10 +194,10 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::uint64_t unreported_bytes_ = 0;
   SettleCollector settled_;
   RangeSet held_;  // the tags that the application has taken and not settled
-  bool withholds_ = false;
+  bool is_paused_ = false;
   bool dirty_ = false;  // true while acks or flow control updates wait for the I/O thread
   bool urgent_ = false;
-  // When the I/O thread first saw `dirty_` set. Limits how long acks are held back for batching.
+  // When the I/O thread first saw `dirty_` set. Limits how long acks are deferred for batching.
   std::optional<TimePoint> dirty_since_;
   bool stopped_ = false;
   std::optional<Error> ended_;  // why consuming ended: a broker cancel or a closed connection

@@ -325,15 +325,17 @@ void ConsumerSet::resume() {
 }
 
 void ConsumerSet::send_pause(std::uint64_t number, Subscription& subscription) {
-  subscription.core->withhold(subscription.is_paused);
+  subscription.core->set_paused(subscription.is_paused);
   subscription.sent_prefetch = subscription.core->prefetch();
   v1::Request request =
       qos_request(number, subscription.sent_prefetch, subscription.prefetch_bytes);
   request.mutable_qos()->set_paused(subscription.is_paused);
-  // The reply follows the last delivery, so no newer message overtakes the released ones.
+  // Release the buffer only after the reply, because the router sends no delivery after it. A
+  // delivery that was still on its way would otherwise be newer than the released messages, and
+  // could reach the application before them.
   submit(std::move(request), now_ + request_timeout_,
          [core = subscription.core](const Result<v1::Reply>& reply) {
-           if (reply) core->release_withheld();
+           if (reply) core->release_if_paused();
          });
 }
 

@@ -76,7 +76,7 @@ void PublishSender::poll(TimePoint now, LinkWriter& writer) {
     if (!send_batch(batch, writer)) break;
     send_from_ = next;
   }
-  hold_publishers(now);
+  wake_publishers_when_due(now);
 }
 
 void PublishSender::take_batches(TimePoint now) {
@@ -92,18 +92,18 @@ void PublishSender::take_batches(TimePoint now) {
   }
 }
 
-void PublishSender::hold_publishers(TimePoint now) {
-  if (!window_.publishers_held()) {
-    held_since_.reset();
+void PublishSender::wake_publishers_when_due(TimePoint now) {
+  if (!window_.has_publishers_to_wake()) {
+    wake_deferred_since_.reset();
     return;
   }
-  if (!held_since_) held_since_ = now;
-  if (now - *held_since_ >= kMaxBatchDelay) {
+  if (!wake_deferred_since_) wake_deferred_since_ = now;
+  if (now - *wake_deferred_since_ >= kMaxBatchDelay) {
     window_.wake_publishers();
-    held_since_.reset();
+    wake_deferred_since_.reset();
     return;
   }
-  const TimePoint due = *held_since_ + kMaxBatchDelay;
+  const TimePoint due = *wake_deferred_since_ + kMaxBatchDelay;
   deadline_ = deadline_ ? std::min(*deadline_, due) : due;
 }
 

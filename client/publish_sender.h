@@ -52,7 +52,8 @@ class PublishSender {
   using Run = PublishBatch::Run;
 
   void take_batches(TimePoint now);
-  void hold_publishers(TimePoint now);
+  /// Wakes the blocked publishers once they have had room for kMaxBatchDelay.
+  void wake_publishers_when_due(TimePoint now);
   /// Sends the batch's unsent messages. Returns false if a send fails or the router's flow-control
   /// limits are reached first.
   bool send_batch(PublishBatch& batch, LinkWriter& writer);
@@ -88,7 +89,7 @@ class PublishSender {
   std::optional<TimePoint> open_since_;
   // Blocked publish() calls are not woken as soon as there is room, because waiting yields larger
   // batches. This is the time at which that wait began.
-  std::optional<TimePoint> held_since_;
+  std::optional<TimePoint> wake_deferred_since_;
   std::optional<TimePoint> deadline_;
 };
 

@@ -178,7 +178,7 @@ void PublishWindow::set_max_message_bytes(std::uint64_t bytes) {
   max_message_bytes_ = std::min<std::uint64_t>(bytes, std::numeric_limits<std::int32_t>::max());
 }
 
-bool PublishWindow::publishers_held() const {
+bool PublishWindow::has_publishers_to_wake() const {
   const std::lock_guard lock(mutex_);
   return publishers_waiting_ > 0 && has_room(0);
 }

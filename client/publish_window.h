@@ -82,7 +82,7 @@ class PublishWindow {
   /// Returns true if a publish() call is still blocked although it now has room. This happens
   /// because publishers are woken only once a quarter of the in-flight limit is free, which gives
   /// larger batches. Call wake_publishers() to wake them sooner.
-  bool publishers_held() const;
+  bool has_publishers_to_wake() const;
   void wake_publishers();
 
  private:

@@ -190,7 +190,7 @@ TEST_F(Consuming, AConfirmedAckReportsTheBrokersReply) {
   ASSERT_TRUE(taken);
   EXPECT_TRUE(await(taken->ack_confirmed()));
   EXPECT_NE(one_.settles().back().confirm_id(), 0u);
-  // Withhold automatic replies, to test a broker error and then a lost session.
+  // Turn off automatic replies, to test a broker error and then a lost session.
   one_.edit([](auto& behaviour) { behaviour.answer_settles = false; });
   one_.deliver(1, 3, {"c"});
   auto open_ack = consumer.next(kLong)->ack_confirmed();
@@ -598,7 +598,7 @@ TEST_F(Consuming, SendsReceiptsForUnsettledDeliveries) {
   EXPECT_EQ(one_.received().back().tag(), 2u);
 }
 
-TEST_F(Consuming, WithholdsReceiptsWhileTheBufferIsFull) {
+TEST_F(Consuming, DefersReceiptsWhileTheBufferIsFull) {
   Connection connection = open();
   ConsumerOptions settings;
   settings.no_ack = true;

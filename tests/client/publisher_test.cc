@@ -11,7 +11,7 @@ namespace {
 
 using Publishing = ClientTest;
 
-void hold_confirms(FakeRouter& router) {
+void defer_confirms(FakeRouter& router) {
   router.edit([](auto& behaviour) { behaviour.confirm = false; });
 }
 
@@ -67,7 +67,7 @@ TEST_F(Publishing, SendsMessagesInOrderWithTheirHeaders) {
 }
 
 TEST_F(Publishing, GathersMessagesIntoBatches) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   ConnectionOptions settings = options();
   settings.max_in_flight_messages = 100'000;
   Connection connection = open(settings);
@@ -81,7 +81,7 @@ TEST_F(Publishing, GathersMessagesIntoBatches) {
 }
 
 TEST_F(Publishing, ReportsEachOutcomeOnce) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   Connection connection = open();
   Publisher& publisher = connection.publisher();
   std::vector<SeqRange> confirmed;
@@ -132,8 +132,8 @@ TEST_F(Publishing, ReportsEachOutcomeOnce) {
 }
 
 TEST_F(Publishing, ResendsUnconfirmedMessagesBeforeNewOnes) {
-  hold_confirms(one_);
-  hold_confirms(two_);
+  defer_confirms(one_);
+  defer_confirms(two_);
   ConnectionOptions settings = options();
   settings.producer_id = "me";
   Connection connection = open(settings);
@@ -166,8 +166,8 @@ TEST_F(Publishing, ResendsUnconfirmedMessagesBeforeNewOnes) {
 }
 
 TEST_F(Publishing, ARejectedResendWarnsThatTheMessageMayBeStored) {
-  hold_confirms(one_);
-  hold_confirms(two_);
+  defer_confirms(one_);
+  defer_confirms(two_);
   Connection connection = open();
   auto before = connection.publisher().publish_confirmed(Message::to_queue("q", "1"));
   ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 1; }));
@@ -181,7 +181,7 @@ TEST_F(Publishing, ARejectedResendWarnsThatTheMessageMayBeStored) {
 }
 
 TEST_F(Publishing, FailsOverWhenARouterStaysDown) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   Connection connection = open();
   auto outcome = connection.publisher().publish_confirmed(Message::to_queue("q", "x"));
   ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 1; }));
@@ -193,7 +193,7 @@ TEST_F(Publishing, FailsOverWhenARouterStaysDown) {
 }
 
 TEST_F(Publishing, StaysWithinTheCreditThatWasGranted) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   one_.edit([](auto& behaviour) { behaviour.hello_ok.set_publish_credit(3 * (64 + 10) + 73); });
   Connection connection = open();
   const PreparedHeader header = PreparedHeader::to_queue("q");
@@ -220,7 +220,7 @@ TEST_F(Publishing, StaysWithinTheCreditThatWasGranted) {
 }
 
 TEST_F(Publishing, LetsOneMessageCrossTheRoutersWindow) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   one_.edit([](auto& behaviour) { behaviour.hello_ok.set_publish_window(1); });
   Connection connection = open();
   const PreparedHeader header = PreparedHeader::to_queue("q");
@@ -235,7 +235,7 @@ TEST_F(Publishing, LetsOneMessageCrossTheRoutersWindow) {
 }
 
 TEST_F(Publishing, RespectsTheRoutersUnconfirmedLimit) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   one_.edit([](auto& behaviour) { behaviour.hello_ok.set_max_unconfirmed(4); });
   Connection connection = open();
   const PreparedHeader header = PreparedHeader::to_queue("q");
@@ -247,7 +247,7 @@ TEST_F(Publishing, RespectsTheRoutersUnconfirmedLimit) {
 }
 
 TEST_F(Publishing, FailsAtOnceWhenTheWindowIsFullIfAsked) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   ConnectionOptions settings = options();
   settings.max_in_flight_messages = 3;
   settings.when_full = WhenFull::kFail;
@@ -266,7 +266,7 @@ TEST_F(Publishing, FailsAtOnceWhenTheWindowIsFullIfAsked) {
 }
 
 TEST_F(Publishing, LimitsTheBytesInFlightButLetsOneLargeMessagePass) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   ConnectionOptions settings = options();
   settings.max_in_flight_bytes = 1'000;
   settings.when_full = WhenFull::kFail;
@@ -283,7 +283,7 @@ TEST_F(Publishing, LimitsTheBytesInFlightButLetsOneLargeMessagePass) {
 }
 
 TEST_F(Publishing, WaitsForRoomUntilTheTimeout) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   ConnectionOptions settings = options();
   settings.max_in_flight_messages = 1;
   settings.full_timeout = std::chrono::milliseconds(30);
@@ -295,7 +295,7 @@ TEST_F(Publishing, WaitsForRoomUntilTheTimeout) {
 }
 
 TEST_F(Publishing, BlocksUntilConfirmsMakeRoom) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   ConnectionOptions settings = options();
   settings.max_in_flight_messages = 8;
   Connection connection = open(settings);
@@ -316,7 +316,7 @@ TEST_F(Publishing, BlocksUntilConfirmsMakeRoom) {
 }
 
 TEST_F(Publishing, WaitForConfirmsTimesOutWithTheUnconfirmedCount) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   Connection connection = open();
   ASSERT_TRUE(connection.publisher().publish(Message::to_queue("q", "x")));
   const Status open = connection.publisher().wait_for_confirms(std::chrono::milliseconds(20));
@@ -326,7 +326,7 @@ TEST_F(Publishing, WaitForConfirmsTimesOutWithTheUnconfirmedCount) {
 }
 
 TEST_F(Publishing, ClosingFreesABlockedPublisherAndSettlesFutures) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   ConnectionOptions settings = options();
   settings.max_in_flight_messages = 1;
   settings.close_timeout = std::chrono::milliseconds(30);
@@ -349,7 +349,7 @@ TEST_F(Publishing, ClosingFreesABlockedPublisherAndSettlesFutures) {
 }
 
 TEST_F(Publishing, ClosingWaitsForConfirms) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   ConnectionOptions settings = options();
   settings.close_timeout = kLong;
   Connection connection = open(settings);
@@ -390,7 +390,7 @@ TEST_F(Publishing, RejectsInvalidAndOversizedMessages) {
 }
 
 TEST_F(Publishing, RejectsAResendThatExceedsTheNewRoutersLimit) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   Connection connection = open();
   const PreparedHeader header = PreparedHeader::to_queue("q");
   ASSERT_TRUE(connection.publisher().publish(header, "small"));
@@ -421,7 +421,7 @@ TEST_F(Publishing, SplitsBatchesAtTheRoutersFrameLimit) {
 }
 
 TEST_F(Publishing, ReportsReturnedMandatoryMessages) {
-  hold_confirms(one_);
+  defer_confirms(one_);
   Connection connection = open();
   std::promise<std::string> returned;
   connection.publisher().on_return([&](const ReturnedMessage& message) {

@@ -77,7 +77,7 @@ def test_a_job_that_runs_while_its_router_stops_is_not_repeated(start, cluster, 
     assert counts(connection, "results") == (2, 0)
 
 
-def test_a_call_without_a_reply_does_not_hold_up_other_work(cluster, connection):
+def test_a_call_without_a_reply_does_not_block_other_work(cluster, connection):
     connection.declare_queue("service")
     with segue.connect(endpoints(cluster), shuffle_routers=False) as client, ThreadPoolExecutor() as pool:
         call = pool.submit(client.call, "service", b"question", timeout=TIMEOUT)

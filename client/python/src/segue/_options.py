@@ -69,7 +69,7 @@ class Options:
     on_state: Callable[[ConnectionState, Error | None], object] | None = None
     #: Called with the router and the reason after each failed connection attempt, including those of connect().
     on_attempt_failed: Callable[[str, Error], object] | None = None
-    #: Called with the reason when the broker holds back publishes, and with None when that ends.
+    #: Called with the reason when the broker blocks publishes, and with None when that ends.
     on_blocked: Callable[[str | None], object] | None = None
 
     def __post_init__(self) -> None:

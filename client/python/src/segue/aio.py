@@ -460,7 +460,7 @@ class Connection:
 
         Sets the properties `reply_to` and `correlation_id`. Raises NO_ROUTE if the request matches no queue, and
         DISCONNECTED if the session ends before the reply. After that or TIMEOUT, the request may still be processed.
-        During an outage, the request is held back until the client has reconnected.
+        During an outage, the request is deferred until the client has reconnected.
         """
         driver, calls = self._driver, self._core.calls
         self._check_open()

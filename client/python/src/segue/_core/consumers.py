@@ -15,7 +15,7 @@ from .session import Session
 from .signal import Signal
 from .window import MAX_WINDOW, Window
 
-# While a consumer has more than this buffered, it withholds Received, and the router stops delivering.
+# While a consumer has more than this buffered, it defers Received, and the router stops delivering.
 _BUFFER_BYTES = 4 << 20
 _RETRY_BACKOFF = 0.2
 # Longer, because each attempt declares and deletes a queue.
@@ -90,7 +90,7 @@ class Subscription:
     buffer: deque[Message] = field(default_factory=deque)
     end_position: int = 0
     #: Set while the subscription is paused. The application does not see these deliveries.
-    withheld: list[Message] | None = None
+    deferred: list[Message] | None = None
     #: Increases after each change of the buffer by the I/O thread.
     version: int = 0
     #: With a window, the tags of this session's deliveries that are buffered or held by the application, in order.
@@ -214,7 +214,7 @@ class Consumers:
         subscription.window = None
         subscription.consume.prefetch_count = qos.prefetch_count
         subscription.consume.prefetch_bytes = qos.prefetch_bytes
-        if subscription.number and subscription.withheld is None:  # otherwise, resume() sends the limits
+        if subscription.number and subscription.deferred is None:  # otherwise, resume() sends the limits
             qos.consumer = subscription.number
             self._requests.submit(request)
         else:
@@ -223,29 +223,30 @@ class Consumers:
     def pause(self, numbers: Iterable[int]) -> None:
         """Starts no further job on these consumers, and releases their buffered messages."""
         for number in numbers:
-            if (subscription := self._subscribed.get(number)) and subscription.withheld is None:
+            if (subscription := self._subscribed.get(number)) and subscription.deferred is None:
                 # With no_ack, the buffer has the only copy, so the application keeps getting its messages.
-                subscription.withheld = [] if subscription.consume.no_ack else subscription.withdraw()
+                subscription.deferred = [] if subscription.consume.no_ack else subscription.withdraw()
                 self._send_pause(subscription)
 
     def resume(self) -> None:
         for subscription in self._subscribed.values():
-            if subscription.withheld is not None:
-                withheld, subscription.withheld = subscription.withheld, None
-                subscription.put(withheld)
+            if subscription.deferred is not None:
+                deferred, subscription.deferred = subscription.deferred, None
+                subscription.put(deferred)
                 self._send_pause(subscription)
 
     def has_jobs(self, session: Session) -> bool:
         """Returns True while the application holds a delivery that it has not settled."""
-        buffered = (len(one.withheld or one.buffer) for one in self._subscribed.values() if not one.consume.no_ack)
+        buffered = (len(one.deferred or one.buffer) for one in self._subscribed.values() if not one.consume.no_ack)
         return session.unsettled.total() > sum(buffered)
 
     def _send_pause(self, subscription: Subscription) -> None:
         def on_done(request: Request) -> None:
-            # The reply follows the last delivery. A stream would not deliver a released message again.
-            if subscription.withheld and subscription.next_offset is None and not request.error:
-                self.release_unseen(subscription.withheld)
-                subscription.withheld = []
+            # The router sends no delivery after this reply, so all deferred messages can now return to their queue.
+            # Keep the messages of a stream, which would not deliver them again.
+            if subscription.deferred and subscription.next_offset is None and not request.error:
+                self.release_unseen(subscription.deferred)
+                subscription.deferred = []
 
         if subscription.window:
             subscription.limit = subscription.window.size
@@ -254,13 +255,13 @@ class Consumers:
             consumer=subscription.number,
             prefetch_count=subscription.limit if subscription.window else subscription.consume.prefetch_count,
             prefetch_bytes=subscription.consume.prefetch_bytes,
-            paused=subscription.withheld is not None,
+            paused=subscription.deferred is not None,
         )
         self._submit(pb.Request(qos=qos), on_done)
 
     def on_empty(self, subscription: Subscription, version: int) -> None:
         """Notes that the application has found that version of the buffer empty."""
-        is_running = subscription.active and subscription.withheld is None
+        is_running = subscription.active and subscription.deferred is None
         if subscription.window and is_running and version == subscription.version:
             subscription.window.on_empty(subscription.held, self.now)
             self._adapting.add(subscription)
@@ -333,7 +334,7 @@ class Consumers:
             if subscription.number and subscription.consume.exclusive:
                 subscription.locked_until = self.now + max_lifetime
             subscription.number, subscription.active, subscription.unreported_tag = 0, False, 0
-            subscription.retry_at, subscription.withheld = 0, None
+            subscription.retry_at, subscription.deferred = 0, None
             if subscription.declare is not None:
                 subscription.consume.queue = ""
             if subscription.closing:
@@ -353,8 +354,8 @@ class Consumers:
             if subscription.window:
                 self._add_unsettled(subscription, subscription.window, range(first_tag, first_tag + len(messages)))
             subscription.unreported_tag = deliver.first_tag + len(messages) - 1
-            if subscription.withheld is not None and first_tag:
-                subscription.withheld += messages
+            if subscription.deferred is not None and first_tag:
+                subscription.deferred += messages
             else:
                 subscription.put(messages)
             self.report_received(subscription)
@@ -466,8 +467,8 @@ class Consumers:
 
     def _detach(self, subscription: Subscription, then: Callable[[], None]) -> None:
         """Forgets a subscription, and calls `then` once its temporary queue is deleted."""
-        self.release_unseen(subscription.withheld or [])
-        subscription.withheld = None
+        self.release_unseen(subscription.deferred or [])
+        subscription.deferred = None
         if not self._subscribed.pop(subscription.number, None):
             self._unsubscribed.remove(subscription)
         subscription.number, subscription.active, subscription.unreported_tag = 0, False, 0
@@ -494,7 +495,7 @@ class Consumers:
     def _adapt(self, subscription: Subscription) -> float:
         """Sends the window's size if it has changed. Returns the time of the next call."""
         window, deadline = subscription.window, math.inf
-        if window and subscription.active and not subscription.closing and subscription.withheld is None:
+        if window and subscription.active and not subscription.closing and subscription.deferred is None:
             window.advance(subscription.held, self.now, len(subscription.buffer) if subscription.found_empty else 0)
             if window.size != subscription.limit and self.now >= subscription.qos_at:
                 subscription.qos_at, subscription.admitted = math.inf, max(subscription.admitted, window.size)
