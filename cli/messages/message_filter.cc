@@ -159,8 +159,8 @@ Status MessageFilter::add(std::string_view expression) {
   return Status::ok();
 }
 
-bool MessageFilter::holds(const Condition& condition, std::string_view exchange,
-                          std::string_view routing_key, const client::Properties& properties) {
+bool MessageFilter::satisfies(const Condition& condition, std::string_view exchange,
+                              std::string_view routing_key, const client::Properties& properties) {
   if (condition.field != "header" && condition.field != "reason") {
     const bool same =
         text_of(condition.field, exchange, routing_key, properties) == condition.value ||
@@ -180,7 +180,7 @@ bool MessageFilter::holds(const Condition& condition, std::string_view exchange,
 bool MessageFilter::matches(std::string_view exchange, std::string_view routing_key,
                             const client::Properties& properties) const {
   return std::all_of(conditions_.begin(), conditions_.end(), [&](const Condition& condition) {
-    return holds(condition, exchange, routing_key, properties);
+    return satisfies(condition, exchange, routing_key, properties);
   });
 }
 

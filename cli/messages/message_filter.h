@@ -33,8 +33,8 @@ class MessageFilter {
   };
   struct Parser;
 
-  static bool holds(const Condition& condition, std::string_view exchange,
-                    std::string_view routing_key, const client::Properties& properties);
+  static bool satisfies(const Condition& condition, std::string_view exchange,
+                        std::string_view routing_key, const client::Properties& properties);
 
   std::vector<Condition> conditions_;
 };

@@ -20,7 +20,7 @@ constexpr AmqpLink::Channel kFirstQueueChannel = PrivateExchanges::kChannel + 1;
 // Counting thousands of empty queues every second would keep the source busy.
 constexpr Duration kIdleIntervalPerQueue = std::chrono::milliseconds(10);
 // The source is not read while the messages in memory exceed this size.
-constexpr std::size_t kMaxHeldBytes = 256 << 20;
+constexpr std::size_t kMaxBufferedBytes = 256 << 20;
 // Sending starts after this many deliveries, so that both brokers work at the same time.
 constexpr int kEventsPerPoll = 256;
 // A shovel that runs once gives up after this long without progress.
@@ -136,7 +136,7 @@ void Shovel::poll() {
   const TimePoint now = clock_.now();
   if (source_.link != nullptr && has_room()) {
     int events = 0;
-    for (; events < kEventsPerPoll && output_.bytes() < kMaxHeldBytes; ++events) {
+    for (; events < kEventsPerPoll && output_.bytes() < kMaxBufferedBytes; ++events) {
       std::optional<AmqpLink::Event> event = source_.link->next_event();
       if (!event) break;
       if (SourceQueue* queue = queue_of(event->channel)) queue->on_event(*event, now);
@@ -185,7 +185,7 @@ void Shovel::on_source_fault(TimePoint now) {
 bool Shovel::has_room() const {
   std::size_t bytes = output_.bytes();
   for (const SourceQueue& queue : queues_) bytes += queue.refused_bytes();
-  return bytes < kMaxHeldBytes;
+  return bytes < kMaxBufferedBytes;
 }
 
 void Shovel::on_tick() {
@@ -196,7 +196,7 @@ void Shovel::on_tick() {
   }
   const TimePoint now = clock_.now();
   // The refused messages of one queue must not stop the others.
-  const bool is_short_of_memory = !has_room() && output_.bytes() < kMaxHeldBytes / 2;
+  const bool is_short_of_memory = !has_room() && output_.bytes() < kMaxBufferedBytes / 2;
   for (SourceQueue& queue : queues_) {
     if (is_short_of_memory) queue.free_refused();
     queue.on_tick(now, /*retries=*/!options_.once, kIdleIntervalPerQueue * queues_.size());

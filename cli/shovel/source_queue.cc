@@ -36,6 +36,9 @@ constexpr const char* kOtherStreamProblem =
     "the stream lacks the last message that was copied from it; if it was declared again, delete "
     "its copy, and run the command again";
 constexpr std::uint64_t kNotFoundCode = 404;
+// Arguments for count_discarded_after().
+constexpr std::int64_t kThisRequeue = 1;  // of the current deliveries
+constexpr std::int64_t kNextRequeue = 2;  // after the messages have been delivered once more
 
 /// Returns true if the reply to AmqpLink::probe() leaves it open that the queue is auto-delete.
 /// AMQP has no other way to read the flag. Brokers compare it after `durable` and before the
@@ -87,18 +90,19 @@ void SourceQueue::set_link(AmqpLink* link) {
   link_->open_channel(channel_);
 }
 
-std::uint64_t SourceQueue::refused_beyond(std::int64_t returns) const {
+std::uint64_t SourceQueue::count_discarded_after(std::int64_t requeues) const {
   return std::ranges::count_if(refused_, [&](const ShovelOutput::Message& message) {
     const AmqpMessage& content = message.content;
     const std::int64_t count =
         content.redelivered ? content.number(kDeliveryCountHeader).value_or(0) : 0;
-    return count > route_.delivery_limit - returns;
+    return count > route_.delivery_limit - requeues;
   });
 }
 
 void SourceQueue::forget_deliveries() {
-  // After the next delivery, the message could not be returned again.
-  if (refused_beyond(2) > 0) {
+  // The refused messages return to the source now. Give up the queue if taking them again and
+  // requeuing them once more would make the source discard one.
+  if (count_discarded_after(kNextRequeue) > 0) {
     abandoned_ = true;
     progress_.problem += "; a refused message has used up its delivery limit at the source";
   }
@@ -276,7 +280,7 @@ void SourceQueue::take(AmqpLink::Event& delivery, TimePoint now) {
 }
 
 void SourceQueue::forward(ShovelOutput::Message message) {
-  if (blocked_ || message.content.lacks_body) return hold(std::move(message));
+  if (blocked_ || message.content.lacks_body) return keep_refused(std::move(message));
   const std::uint64_t bytes = message.content.body.size();
   if (route_.limits && bytes > route_.limits->bytes)
     return on_outcome(std::move(message), ShovelOutput::Outcome::kRefused, kNoRoomProblem);
@@ -284,7 +288,7 @@ void SourceQueue::forward(ShovelOutput::Message message) {
     if (!route_.limits->follows) progress_.problem = kNoRoomProblem;
     blocked_ = true;
     awaited_bytes_ = bytes;
-    return hold(std::move(message));
+    return keep_refused(std::move(message));
   }
   destination_.add(bytes);
   output_.add(std::move(message));
@@ -300,7 +304,7 @@ void SourceQueue::retry_all() {
   for (ShovelOutput::Message& message : std::exchange(refused_, {})) forward(std::move(message));
 }
 
-void SourceQueue::hold(ShovelOutput::Message message) {
+void SourceQueue::keep_refused(ShovelOutput::Message message) {
   refused_bytes_ += message.content.bytes();
   if (!std::exchange(message.retried, true)) ++progress_.refused;
   refused_.push_back(std::move(message));
@@ -311,7 +315,7 @@ void SourceQueue::on_outcome(ShovelOutput::Message message, ShovelOutput::Outcom
   if (outcome != ShovelOutput::Outcome::kConfirmed) {
     progress_.problem = reason;
     blocked_ |= outcome == ShovelOutput::Outcome::kRejected;
-    return hold(std::move(message));
+    return keep_refused(std::move(message));
   }
   confirmed_.push_back(message.tag);
   if (message.retried) --progress_.refused;
@@ -365,7 +369,7 @@ void SourceQueue::flush(TimePoint now) {
     // After a refused message, each acknowledgement is sent singly. A quorum queue takes time to
     // apply them, and forgets the rest when the connection closes.
     if (!has_outcomes || (!refused_.empty() && now - acked_at_ < kMaxAckDelay)) return;
-    if (const std::uint64_t lost = refused_beyond(1); lost > 0) {
+    if (const std::uint64_t lost = count_discarded_after(kThisRequeue); lost > 0) {
       abandoned_ = true;  // which keeps the last count from clearing the problem
       progress_.refused -= lost;
       progress_.problem +=
@@ -374,7 +378,7 @@ void SourceQueue::flush(TimePoint now) {
     state_ = State::kCounting;
     count();
   } else if (is_yielding() && !unacked_.empty() && (has_outcomes || is_stalled) &&
-             refused_beyond(1) == 0) {
+             count_discarded_after(kThisRequeue) == 0) {
     // The consumer that has returned to the source can process what the destination does not take.
     link_->requeue_all(channel_);
     progress_.refused = 0;
@@ -419,7 +423,7 @@ void SourceQueue::on_tick(TimePoint now, bool retries, Duration idle_interval) {
   }
   if (!retries || refused_.empty()) return;
   if (blocked_ || std::exchange(retry_succeeded_, false)) return retry_all();
-  // A refusal holds up the other queues, so try the messages in turn until one is accepted.
+  // A refusal delays the other queues, so try the messages in turn until one is accepted.
   ShovelOutput::Message oldest = std::move(refused_.front());
   refused_.erase(refused_.begin());
   refused_bytes_ -= oldest.content.bytes();

@@ -124,11 +124,12 @@ class SourceQueue {
   void retry_all();
   /// Returns the number of messages that have no outcome yet.
   std::size_t in_flight() const { return unacked_.size() - refused_.size() - confirmed_.size(); }
-  void hold(ShovelOutput::Message message);
+  void keep_refused(ShovelOutput::Message message);
   void count();
   void pull();
-  /// Returns how many refused messages the source would discard if they returned that many times.
-  std::uint64_t refused_beyond(std::int64_t returns) const;
+  /// Returns how many refused messages the source would discard at its delivery limit, if they
+  /// were requeued `requeues` more times.
+  std::uint64_t count_discarded_after(std::int64_t requeues) const;
   void forget_deliveries();
   void forget_channel();
 

@@ -27,7 +27,7 @@ TEST(SettlePlan, IsCompleteAtOnceForACountOfZero) {
   EXPECT_TRUE(SettlePlan(0, 5).complete());
 }
 
-// Simulates a broker that always fills the prefetch window. The plan must withhold acks so that the
+// Simulates a broker that always fills the prefetch window. The plan must defer acks so that the
 // broker sends exactly `count` messages.
 RC_GTEST_PROP(SettlePlan, ReceivesExactlyCountWhenBrokerFillsPrefetch, ()) {
   const auto count = *rc::gen::inRange<std::uint64_t>(1, 300);
