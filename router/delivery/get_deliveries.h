@@ -41,7 +41,8 @@ class GetDeliveries {
 
   /// The ids of Get requests that await a node's reply.
   std::set<std::uint64_t> pending_requests;
-  /// The number of Get requests that have found a large message, and wait for their turn.
+  /// The number of Get requests that wait in the router, because the queue's next message is large
+  /// and a session fetches only one large message at a time. See GetPath.
   std::size_t waiting_requests = 0;
 
   /// Records the node's delivery `number` and returns the delivery tag to give to the client.

@@ -47,8 +47,9 @@ class GetPath {
   const std::unordered_map<SessionId, GetDeliveries>& all() const { return deliveries_; }
   /// Returns null if the session has used no Get.
   const GetDeliveries* find(SessionId session) const;
-  /// Returns the session and the client's tag for a node's delivery `number`, if the session
-  /// reports timeouts. The tag is 0 if the delivery is settled.
+  /// Looks up a delivery that a node has reported as timed out, by the node's `number` for it.
+  /// Returns its session and the client's delivery tag, which is 0 if the client has settled it.
+  /// Returns nullopt if the subscription is unknown, or its session is not notified of timeouts.
   std::optional<std::pair<SessionId, std::uint64_t>> timed_delivery(ConsumerId subscription,
                                                                     std::uint64_t number) const;
   /// Returns the number of records in memory. Used to detect leaks.
@@ -64,7 +65,7 @@ class GetPath {
     int retries = 0;        // how often it may still wait for new partitions to open
     bool has_large_turn = false;
   };
-  /// The Gets of one session that have found a large message.
+  /// One session's Gets for which the queue's next message is large. They run one at a time.
   struct LargeGets {
     std::deque<Get> waiting;
     bool is_fetching = false;  // a Get with `has_large_turn` awaits its reply
@@ -74,7 +75,8 @@ class GetPath {
   void send(Get get);
   void on_reply(Get get, QueueId queue, v1::QueueReply& reply, const SharedBytes& body);
   void complete(const Get& get, QueueId queue, v1::QueueReply& reply, const SharedBytes& body);
-  /// Repeats the session's oldest Get that has found a large message, if it is that one's turn.
+  /// Sends the session's oldest waiting Get again, now allowing a large message. Does nothing while
+  /// the session may not fetch another large message.
   void fetch_large(SessionId id);
   /// Completes a Get on a partitioned queue, with the count of all partitions.
   void finish_partitioned(Get get, v1::Reply answer, SharedBytes body);

@@ -43,7 +43,8 @@ bool UploadMemory::has_waiters(const std::string& vhost, SizeClass size_class) c
 }
 
 bool UploadMemory::allows_excess(const WaitQueueKey& key) const {
-  // A slow disk must slow the uploads down. Memory that does not drain must not stop them for good.
+  // Only unconfirmed publishes are a reason to wait, as with a slow disk. Other memory may never be
+  // freed, so waiting for it could stop the uploads forever.
   if (draining_bytes_ < budget_ / 8) return true;
   // The publishes may wait for one paused node. Leave room for smaller messages and for other
   // virtual hosts, which may go elsewhere.

@@ -93,8 +93,8 @@ class Upload {
   Upload(const Upload&) = delete;
   Upload& operator=(const Upload&) = delete;
 
-  /// Returns true if the message's buffer may grow to `wanted_bytes`. Otherwise waits for that.
-  /// The `used_bytes` that it has already count in either case.
+  /// Returns true if the message's buffer may grow to `wanted_bytes`. Otherwise the upload joins
+  /// its wait queue. In both cases, reserves the `used_bytes` that the buffer already has.
   bool reserve(std::uint64_t used_bytes, std::uint64_t wanted_bytes, bool is_last_step);
   /// Records that `received` of about `total` bytes have arrived. Time does not count towards a
   /// stall while the router has paused the socket.

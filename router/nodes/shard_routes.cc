@@ -10,12 +10,27 @@ namespace segue::router {
 
 namespace {
 
-// The id of a ShardAttach request consists of this bit, the step and the shard. At most one request
-// per step and shard is unanswered on a link.
+// A ShardAttach request needs no table of pending requests, because its reply repeats the request
+// id, and the id describes the request:
+//
+//   bit 63       always set, which distinguishes it from the ids that NodeRequests counts up
+//   bits 16-62   the step
+//   bits 0-15    the shard
+//
+// The id is unique, because at most one request per step and shard is unanswered on a link.
 constexpr std::uint64_t kAttachBit = 1ull << 63;
+constexpr int kShardBits = 16;
 
 std::uint64_t attach_id(v1::ShardAttach::Step step, ShardId shard) {
-  return kAttachBit | static_cast<std::uint64_t>(step) << 16 | shard.value;
+  return kAttachBit | static_cast<std::uint64_t>(step) << kShardBits | shard.value;
+}
+
+bool is_attach_id(std::uint64_t request_id) {
+  return (request_id & kAttachBit) != 0;
+}
+
+std::uint64_t shard_of_attach_id(std::uint64_t request_id) {
+  return request_id & ((1 << kShardBits) - 1);
 }
 
 }  // namespace
@@ -183,8 +198,8 @@ void ShardRoutes::switch_node(Entry& route) {
 }
 
 bool ShardRoutes::take_reply(const Node& node, const v1::QueueReply& reply) {
-  if ((reply.request_id() & kAttachBit) == 0) return false;
-  Entry* route = find(node, reply.request_id() & 0xffff);
+  if (!is_attach_id(reply.request_id())) return false;
+  Entry* route = find(node, shard_of_attach_id(reply.request_id()));
   // The consumers of an expired link must end with it, because they have missed deliveries.
   if (route == nullptr || !route->paused() || node.link_expired) return true;
   if (reply.request_id() == attach_id(v1::ShardAttach::STEP_JOIN, route->shard)) {

@@ -112,6 +112,8 @@ class ShardRoutes {
 
   Entry* find(const Node& node, std::uint64_t shard);
   void pause(Entry& route, ShardRoute::Phase phase);
+  /// Appends `item` to `items`, which is one of the route's two lists. Gives up the route's
+  /// subscriptions if all routes together then exceed `max_deferred_bytes`.
   void defer(Entry& route, std::vector<Item>& items, Item item);
   void clear_deferred(Entry& route);
   void request(const Entry& route, v1::ShardAttach::Step step);

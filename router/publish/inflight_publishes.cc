@@ -13,7 +13,8 @@ namespace segue::router {
 
 namespace {
 
-// A batch id holds a counter in its high bits, and the key of its backlog in its low bits.
+// A batch id has a counter in its high bits, so that ids sort by age. Its low bits are the key of
+// its backlog, so that a confirm leads to the backlog without another table.
 constexpr int kKeyBits = 13;
 static_assert(2 * kMaxShards <= (1 << kKeyBits));
 

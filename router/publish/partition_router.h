@@ -63,8 +63,11 @@ class PartitionRouter final : private InflightPublishes::Listener {
   struct SendQueue {
     std::vector<Piece> waiting;
     std::size_t in_flight = 0;
-    std::uint64_t partition_set = 0;  // of the publishes in flight: its first partition's id
-    std::uint64_t sealed = 0;  // a partition that has refused messages since they were sent, or 0
+    /// The id of the queue's first partition when the publishes in flight were sent. A resize
+    /// changes that id.
+    std::uint64_t partition_set = 0;
+    /// The id of a partition that has refused the waiting messages because it is sealed, or 0.
+    std::uint64_t sealed = 0;
     TimePoint waiting_since{};
   };
   using Key = std::pair<SessionId, QueueId>;

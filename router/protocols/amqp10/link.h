@@ -94,7 +94,8 @@ class Link {
   void accept(std::string_view queue = {});
   /// Sends a request. The link runs after `on_reply`, and is not detached before that.
   void request(v1::Request message, OnReply on_reply);
-  /// These count any other operation whose callback uses the link.
+  /// Call these before and after an asynchronous operation, other than request(), whose callback
+  /// uses the link. The link is not detached in between, so the callback finds it alive.
   void begin_operation() { ++operations_; }
   void end_operation();
   /// Returns true, after detaching the link, if the reply has an error.
