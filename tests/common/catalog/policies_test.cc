@@ -148,10 +148,27 @@ TEST(Policies, APatternThatCannotBeCompiledMatchesNothing) {
 TEST(Policies, ListsByName) {
   Policies policies;
   for (const char* name : {"c", "a", "b"}) policies.set(policy(name, ".", 0, "k", 1));
-  const auto listed = policies.list("/", "a", 1);
-  ASSERT_EQ(listed.size(), 1u);
-  EXPECT_EQ(listed[0]->name(), "b");
-  EXPECT_EQ(policies.all().size(), 3u);
+  v1::PolicyDefinition of_operator = policy("operator", ".", 0, "k", 1);
+  of_operator.set_is_operator(true);
+  policies.set(of_operator);
+  v1::PolicyDefinition elsewhere = policy("elsewhere", ".", 0, "k", 1);
+  elsewhere.set_vhost("other");
+  policies.set(elsewhere);
+
+  using Names = std::vector<std::string>;
+  const auto list = [&](const char* vhost, const char* after, std::size_t limit, bool is_operator) {
+    Names names;
+    for (const auto* listed : policies.list(vhost, after, limit, is_operator))
+      names.push_back(listed->name());
+    return names;
+  };
+  EXPECT_EQ(list("/", "", 10, /*is_operator=*/false), (Names{"a", "b", "c"}));
+  EXPECT_EQ(list("/", "", 2, /*is_operator=*/false), (Names{"a", "b"}));
+  EXPECT_EQ(list("/", "a", 1, /*is_operator=*/false), Names{"b"});
+  EXPECT_EQ(list("/", "c", 10, /*is_operator=*/false), Names{});
+  EXPECT_EQ(list("/", "", 10, /*is_operator=*/true), Names{"operator"});
+  EXPECT_EQ(list("other", "", 10, /*is_operator=*/false), Names{"elsewhere"});
+  EXPECT_EQ(policies.all().size(), 5u);
 }
 
 }  // namespace

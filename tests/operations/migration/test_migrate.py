@@ -103,7 +103,9 @@ def test_unroutable_messages_stay_among_equal_ones_that_move(source, target):
         fill(source, "", [b"same"], exchange="amq.fanout", encoded=properties(headers={"route": route}))
     assert "no queue" in target.segue(*shovel(source, target, "--to-exchange", "amq.headers", "--once"), code=1)
     assert [message.properties.headers for message in drain(source, "q")] == [{"route": False}]
-    assert length(target, "q") >= 2
+    # A return does not identify its message, so each equal message that was in flight is sent once more.
+    moved = [message.properties.headers for message in drain(target, "q")]
+    assert moved in [[{"route": True}] * (2 + duplicates) for duplicates in (0, 1, 2)]
 
 
 def test_a_shovel_waits_for_a_full_queue_without_redeliveries(source, target, tmp_path):
