@@ -57,10 +57,9 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
 PublishWait PublishPath::advance(IncomingBatch& incoming) {
   using Phase = IncomingBatch::Phase;
   if (incoming.phase == Phase::kNew) {
-    const PublishWait deferred_for = incoming.deferred_for;
-    if (deferred_for == PublishWait::kCatalog && router_.awaits_catalog(incoming.received))
-      return deferred_for;
-    if (deferred_for == PublishWait::kQuota && quota_.awaits_space(incoming)) return deferred_for;
+    const PublishWait cause = incoming.deferred_for;
+    if (cause == PublishWait::kCatalog && router_.awaits_catalog(incoming.received)) return cause;
+    if (cause == PublishWait::kQuota && quota_.awaits_space(incoming)) return cause;
     if (context_.budget.exhausted()) return PublishWait::kCpuTime;
   }
   if (incoming.phase != Phase::kSubmitting) {
