@@ -48,13 +48,13 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   void set_limits(Consumer& consumer, std::uint32_t count, std::uint64_t bytes, bool paused);
   /// Sets the limit that the consumers on a channel share. 0 removes it.
   void share_limit(SessionId session, std::uint32_t channel, std::uint32_t count);
-  /// Stops passing deliveries to a consumer that is being cancelled, if they can be withheld.
+  /// Stops passing deliveries to a consumer that is being cancelled, if they can return unsent.
   void stop(Consumer& consumer);
 
   /// `memory` is the delivery's reservation, which is kept until the messages leave the router.
   void deliver(Subscription& subscription, v1::NodeDelivery& delivery, SharedBytes bodies,
                Reservation memory);
-  /// Releases the memory of deliveries that have left the router, if their client withholds its
+  /// Releases the memory of deliveries that have left the router, if their client defers its
   /// receipts. A native client does so to stop one consumer, which must not stop its others.
   void release_forwarded(Subscription& subscription);
   /// Passes on the room of settled deliveries. Call before the settle is sent to the nodes.

@@ -47,7 +47,7 @@ std::size_t metadata_bytes_of(const Consumer& consumer, const v1::Subscribe& ter
   return bytes;
 }
 
-/// Returns how many of the consumer's deliveries are withheld, or have been returned to the nodes.
+/// Returns how many of the consumer's deliveries are unsent, or have been returned to the nodes.
 std::uint64_t unwritten_count(const Consumer& consumer) {
   std::uint64_t received = 0;
   for (const Subscription& one : consumer.subscriptions) received += one.last_tag();
@@ -362,7 +362,7 @@ void DeliveryPath::qos(const RequestContext& context, Session& session, const v1
   }
   flow_.set_limits(*consumer, qos.prefetch_count(), qos.prefetch_bytes(), qos.paused());
   // The reply to a pause must follow the deliveries that are on their way, unless they are
-  // withheld.
+  // unsent.
   if (!qos.reports_backlog() && (!qos.paused() || consumer->shared != nullptr))
     return context.done();
   struct Barrier {
@@ -370,8 +370,8 @@ void DeliveryPath::qos(const RequestContext& context, Session& session, const v1
     bool has_backlog;
     std::uint64_t unwritten;
   };
-  const auto barrier = std::make_shared<Barrier>(Barrier{
-      consumer->subscriptions.size(), consumer->has_withheld(), unwritten_count(*consumer)});
+  const auto barrier = std::make_shared<Barrier>(
+      Barrier{consumer->subscriptions.size(), consumer->has_unsent(), unwritten_count(*consumer)});
   const auto done = [this, context, barrier, number = consumer->number,
                      reports = qos.reports_backlog()](const v1::QueueReply& status) {
     const v1::QueueDescription& queue = status.queue();
@@ -379,7 +379,7 @@ void DeliveryPath::qos(const RequestContext& context, Session& session, const v1
                             (queue.has_stream() ? queue.stream().catching_up() : queue.ready()) > 0;
     if (--barrier->awaited > 0) return;
     const Consumer* const current = consumers_.find(context.session(), number);
-    // A withheld message can return to a partition that has already reported no backlog.
+    // An unsent message can return to a partition that has already reported no backlog.
     barrier->has_backlog |= current != nullptr && unwritten_count(*current) != barrier->unwritten;
     v1::Reply reply;
     if (reports) reply.mutable_qos_ok()->set_has_backlog(barrier->has_backlog);

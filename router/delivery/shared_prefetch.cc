@@ -13,9 +13,9 @@ namespace segue::router {
 namespace {
 
 /// How long a message may wait here for a full prefetch limit before it returns to its queue.
-constexpr Duration kMaxWithholding = std::chrono::milliseconds(10);
+constexpr Duration kMaxUnsentWait = std::chrono::milliseconds(10);
 /// Only a pause of the router makes a message wait this long.
-constexpr std::int64_t kStaleWithholdingMs = 100;
+constexpr std::int64_t kStaleUnsentMs = 100;
 /// How long a grant may stay unused before a barrier checks whether its source is empty.
 constexpr Duration kProbeDelay = std::chrono::milliseconds(2);
 /// How long a node that does not answer may keep room from the other sources.
@@ -134,12 +134,12 @@ void SharedPrefetch::on_delivery(Batch batch, bool has_backlog) {
   Source& source = sources_.at(batch.source);
   if (source.is_returning) return output_.release(batch);
   misses_ = source.member->misses = 0;
-  if (source.withheld.empty()) source.since = time_.now;
+  if (source.unsent.empty()) source.since = time_.now;
   source.has_backlog = has_backlog;
   source.is_asked = source.is_probed = false;
-  if (source.withheld.empty()) source.withheld_at_ms = time_.wall_ms;
-  source.withheld_count += batch.count;
-  source.withheld.push_back(std::move(batch));
+  if (source.unsent.empty()) source.unsent_since_ms = time_.wall_ms;
+  source.unsent_count += batch.count;
+  source.unsent.push_back(std::move(batch));
   write_granted(source);
   if (!has_backlog) revoke(source);
   if (source.member->is_paused) give_back(source);
@@ -166,8 +166,8 @@ void SharedPrefetch::on_lost(ConsumerId id) {
   revoke(source);
   source.member->used -= source.held;
   used_ -= std::exchange(source.held, 0);
-  source.withheld.clear();
-  source.withheld_count = 0;
+  source.unsent.clear();
+  source.unsent_count = 0;
   source.has_backlog = source.is_asked = false;
   update(source);
 }
@@ -195,7 +195,7 @@ void SharedPrefetch::update(Source& source) {
   Member& member = *source.member;
   // Without a limit, no room needs to be reserved.
   if (limit_of(member) == kUnlimited) source.has_backlog = source.is_asked = false;
-  if (source.has_backlog || !source.withheld.empty()) {
+  if (source.has_backlog || !source.unsent.empty()) {
     member.order.join(source, source_lead(member) + 1);
   } else {
     member.order.leave(source);
@@ -206,7 +206,7 @@ void SharedPrefetch::update(Source& source) {
   } else {
     order_.leave(member);
   }
-  if (source.granted > 0 || source.is_asked || !source.withheld.empty()) {
+  if (source.granted > 0 || source.is_asked || !source.unsent.empty()) {
     if (watched_.insert(source.id).second) source.since = time_.now;
   } else {
     watched_.erase(source.id);
@@ -217,7 +217,7 @@ void SharedPrefetch::update(Source& source) {
 void SharedPrefetch::grant(Source& source, std::uint64_t count) {
   Member& member = *source.member;
   count = std::min(count, room_of(member));
-  if (!source.has_backlog) count = std::min(count, source.withheld_count);
+  if (!source.has_backlog) count = std::min(count, source.unsent_count);
   source.granted += count;
   member.used += count;
   used_ += count;
@@ -240,16 +240,16 @@ void SharedPrefetch::revoke(Source& source) {
 
 void SharedPrefetch::write_granted(Source& source) {
   // The node may have dropped the link meanwhile, and given the messages to another consumer.
-  if (time_.wall_ms - source.withheld_at_ms >= kStaleWithholdingMs) give_back(source);
-  while (source.granted > 0 && !source.withheld.empty()) {
-    Batch batch = std::move(source.withheld.front());
-    source.withheld.pop_front();
+  if (time_.wall_ms - source.unsent_since_ms >= kStaleUnsentMs) give_back(source);
+  while (source.granted > 0 && !source.unsent.empty()) {
+    Batch batch = std::move(source.unsent.front());
+    source.unsent.pop_front();
     if (batch.count > source.granted) {
       const auto count = static_cast<std::uint32_t>(source.granted);
-      source.withheld.push_front(slice(batch, count, batch.count - count));
+      source.unsent.push_front(slice(batch, count, batch.count - count));
       batch = slice(batch, 0, count);
     }
-    source.withheld_count -= batch.count;
+    source.unsent_count -= batch.count;
     source.granted -= batch.count;
     source.held += batch.count;
     written_at_ = time_.now;
@@ -265,7 +265,7 @@ std::uint64_t SharedPrefetch::window_of(const Source& source) const {
   if (member.is_paused || source.is_returning) return 0;
   // With a smaller window, the node would drop or expire a burst for which the client has room.
   if (!source.has_backlog) return std::min(limit_, member.limit);
-  const std::uint64_t taken = source.held + source.withheld_count + source.granted;
+  const std::uint64_t taken = source.held + source.unsent_count + source.granted;
   const bool may_exceed_grant = source.is_asked && source.granted == 0;
   return may_exceed_grant ? std::min(limit_of(member), taken + share_of(member)) : taken;
 }
@@ -282,9 +282,9 @@ void SharedPrefetch::review() {
   for (const ConsumerId id : std::set(watched_)) {
     Source& source = sources_.at(id);
     const Duration waited = time_.now - source.since;
-    if (!source.withheld.empty()) {
+    if (!source.unsent.empty()) {
       // A client that has been busy for a while is unlikely to make room soon.
-      if (std::max(waited, time_.now - written_at_) >= kMaxWithholding) give_back(source);
+      if (std::max(waited, time_.now - written_at_) >= kMaxUnsentWait) give_back(source);
     } else if (waited >= kMaxGrantWait) {
       on_empty(source);
     } else if (source.barriers == 0 && (source.is_asked || waited >= kProbeDelay)) {
@@ -299,12 +299,12 @@ void SharedPrefetch::review() {
 }
 
 void SharedPrefetch::give_back(Source& source) {
-  if (source.withheld.empty()) return;
+  if (source.unsent.empty()) return;
   source.has_backlog = source.is_returning = true;
   // Pause the source first, or it would get the same messages again.
   send_window(source);
-  for (const Batch& batch : std::exchange(source.withheld, {})) output_.release(batch);
-  source.withheld_count = 0;
+  for (const Batch& batch : std::exchange(source.unsent, {})) output_.release(batch);
+  source.unsent_count = 0;
   ++source.barriers;
   output_.send_barrier(source.id);
 }

@@ -71,7 +71,7 @@ class SharedPrefetch {
   /// Adds a source, of which the client holds `held` deliveries. A source that `may_have_backlog`
   /// waits for its turn.
   void add_source(ConsumerId consumer, ConsumerId id, std::uint64_t held, bool may_have_backlog);
-  /// Removes a source, and its consumer if it has no other. Drops the withheld deliveries.
+  /// Removes a source, and its consumer if it has no other. Drops the unsent deliveries.
   void remove_source(ConsumerId id);
   bool empty() const { return members_.empty(); }
 
@@ -101,11 +101,11 @@ class SharedPrefetch {
     std::optional<std::uint64_t> window;  // as last sent
     std::uint64_t held = 0;               // by the client
     std::uint64_t granted = 0;            // room that is reserved for deliveries yet to arrive
-    std::list<Batch> withheld;
-    std::uint64_t withheld_count = 0;
-    std::int64_t withheld_at_ms = 0;  // on the wall clock, which includes pauses of the router
-    TimePoint since{};                // when the source began to be watched, or last used its grant
-    int barriers = 0;                 // unanswered
+    std::list<Batch> unsent;
+    std::uint64_t unsent_count = 0;
+    std::int64_t unsent_since_ms = 0;  // on the wall clock, which includes pauses of the router
+    TimePoint since{};  // when the source began to be watched, or last used its grant
+    int barriers = 0;   // unanswered
     bool has_backlog = false;
     bool is_asked = false;      // may send without a grant, to show whether it has a backlog
     bool is_probed = false;     // has no backlog if the barriers arrive before a delivery
@@ -159,7 +159,7 @@ class SharedPrefetch {
   std::map<ConsumerId, Source> sources_;
   TurnOrder<Member> order_;
   std::set<ConsumerId> changed_;  // the sources whose window may be outdated
-  std::set<ConsumerId> watched_;  // the sources that are granted, asked, or have withheld messages
+  std::set<ConsumerId> watched_;  // the sources that are granted, asked, or have unsent messages
 };
 
 }  // namespace segue::router

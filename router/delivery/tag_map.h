@@ -11,7 +11,7 @@
 namespace segue::router {
 
 /// Maps a consumer's consecutive delivery tags to those of its subscriptions. A consumer needs it
-/// if it has several subscriptions, or if the router may withhold deliveries. Not thread-safe.
+/// if it has several subscriptions, or if the router may return unsent deliveries. Not thread-safe.
 class TagMap {
  public:
   /// Continues a consumer whose only subscription, `first`, has delivered the tags up to

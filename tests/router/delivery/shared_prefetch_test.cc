@@ -203,7 +203,7 @@ TEST_F(SharedPrefetchTest, ABusyClientReturnsAMessageOnceAndItsSourceIsNext) {
   EXPECT_EQ(held, std::deque<std::uint64_t>{1});
 }
 
-TEST_F(SharedPrefetchTest, AMessageThatWasWithheldDuringAPauseOfTheRouterIsReturned) {
+TEST_F(SharedPrefetchTest, AMessageThatWaitedDuringAPauseOfTheRouterIsReturned) {
   shared.set_limit(1);
   consume({0});
   consume({0});
