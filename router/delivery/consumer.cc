@@ -21,7 +21,7 @@ void Subscription::reset() {
   state = State::kWaiting;
 }
 
-bool Consumer::has_unsent() const {
+bool Consumer::has_unwritten() const {
   std::uint64_t received = 0;
   for (const Subscription& one : subscriptions) received += one.delivered - one.settled.count();
   return shared != nullptr && received > unsettled();

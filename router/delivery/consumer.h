@@ -114,7 +114,7 @@ struct Consumer {
     return tags ? tags->unsettled() : first().delivered - first().settled.count();
   }
   /// Returns true if deliveries wait in `shared` for their turn.
-  bool has_unsent() const;
+  bool has_unwritten() const;
   /// Updates `progressed_at`. Call at least once per second.
   void note_progress(TimePoint now) {
     const std::uint64_t held = unsettled();

@@ -370,8 +370,8 @@ void DeliveryPath::qos(const RequestContext& context, Session& session, const v1
     bool has_backlog;
     std::uint64_t unwritten;
   };
-  const auto barrier = std::make_shared<Barrier>(
-      Barrier{consumer->subscriptions.size(), consumer->has_unsent(), unwritten_count(*consumer)});
+  const auto barrier = std::make_shared<Barrier>(Barrier{
+      consumer->subscriptions.size(), consumer->has_unwritten(), unwritten_count(*consumer)});
   const auto done = [this, context, barrier, number = consumer->number,
                      reports = qos.reports_backlog()](const v1::QueueReply& status) {
     const v1::QueueDescription& queue = status.queue();
