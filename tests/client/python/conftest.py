@@ -1,7 +1,6 @@
-"""Installs the package as a user would, so that the tests see the current schema, and provides the fixtures."""
+"""Installs the package, and provides the fixtures."""
 
 import importlib
-import subprocess
 import sys
 import tempfile
 from pathlib import Path
@@ -9,11 +8,11 @@ from pathlib import Path
 import pytest
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "operations/support"))
-from python_cluster import PACKAGE, Proxy, tcp_cluster  # noqa: E402
+from python_cluster import Proxy, tcp_cluster  # noqa: E402
+from python_package import install_client  # noqa: E402
 
 INSTALLED = tempfile.TemporaryDirectory(prefix="segue-python-")
-PIP = [sys.executable, "-m", "pip", "--quiet", "--no-cache-dir", "install", "--no-build-isolation", "--no-index"]
-subprocess.run([*PIP, "--root-user-action=ignore", "--no-deps", "--target", INSTALLED.name, PACKAGE], check=True)
+install_client(INSTALLED.name)
 sys.path.insert(0, INSTALLED.name)
 segue = importlib.import_module("segue")
 

@@ -1,4 +1,4 @@
-"""Checks the README, and runs the tutorials that use pika. tests/guide runs the other tutorials."""
+"""Checks the README, and runs the tutorials that use Python. tests/guide runs the other tutorials."""
 
 import os
 import re
@@ -10,6 +10,7 @@ import sys
 import pytest
 
 from cluster import BIN, SOURCE, TIMEOUT, eventually
+from python_package import install_client
 
 pytestmark = pytest.mark.slow
 
@@ -75,6 +76,8 @@ def assert_matches(command, printed, expected, varying):
 def test_tutorial_output_matches_the_page(terminals, page, varying):
     blocks = BLOCK.findall((SOURCE / "docs/tutorial" / page).read_text())
     assert len(blocks) >= 10
+    if any("import segue\n" in text for _, _, text in blocks):
+        install_client(terminals.directory)
     for file, kind, text in blocks:
         if file:
             (terminals.directory / file).write_text(text)
