@@ -1,50 +1,69 @@
 #!/usr/bin/env bash
-# Builds and runs the broker benchmarks. The arguments are passed to broker_matrix, or to a script in tests/bench if the
-# first is "replication", "migration", "one-queue", "instructions", "recovery", "mqtt", "fleet", "protocols" or
-# "--peers".
+# Builds and runs a benchmark. The first argument selects its driver in tests/bench.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
 . scripts/lib.sh
 
+usage() {
+  cat <<'END'
+usage: ./dev bench BENCHMARK [OPTION...] [--save]
+
+  rabbitmq            compare one process and three replicas with RabbitMQ
+  separate-processes  compare a separate router and node with one process and with RabbitMQ
+  encryption          the cost of CURVE
+  queues              the memory and recovery time of 100,000 queues
+  moves               the pause and speed of a shard move
+  scaling             throughput with 1 to 8 nodes under CPU quotas; needs root
+  sizing              CPU time per message, and the cost of large clusters
+  churn               disk use under random acknowledgements
+  mqtt, mqtt-tls      the memory of idle MQTT devices
+  instructions        compare the instructions per message with those of another build
+
+--save updates the benchmark's section of tests/bench/RESULTS.md; `instructions` has none.
+Run `./dev bench BENCHMARK --help` for the other options. See also tests/bench/README.md.
+END
+}
+
+arguments=()
+save=()
+for argument in "$@"; do
+  if [ "$argument" = --save ]; then save=(--save); else arguments+=("$argument"); fi
+done
+
+python=(/usr/bin/python3 -B)
+case ${1:---help} in
+  -h | --help)
+    usage
+    exit
+    ;;
+  instructions)
+    scripts/deps.sh --quiet build
+    build_with_peer_load segue_programs
+    exec "${python[@]}" tests/bench/instructions.py "${@:2}"
+    ;;
+  rabbitmq | separate-processes)
+    scripts/deps.sh --quiet build etcd
+    build_with_peer_load segue_programs
+    driver=("${python[@]}" tests/bench/peers.py)
+    ;;
+  mqtt | mqtt-tls)
+    scripts/deps.sh --quiet build test
+    build release segue_programs
+    driver=("${python[@]}" tests/bench/mqtt.py)
+    ;;
+  encryption | queues | moves | scaling | sizing | churn)
+    scripts/deps.sh --quiet build
+    build release segue_programs broker_matrix
+    driver=(build/release/bin/broker_matrix)
+    ;;
+  *) die "unknown benchmark '$1'" 'run ./dev bench --help for the list' ;;
+esac
+if [[ " $* " =~ \ (-h|--help)\  ]]; then exec "${driver[@]}" --help; fi
+
 commit=$(git rev-parse --short HEAD)
-generated=(RESULTS.md results.json scaling.svg churn.svg PEERS.md peers.json peers.svg {SINGLE,REPLICAS,NATIVE}.md
-  {single,replicas,native}.{json,svg} MQTT.md mqtt.json fleet.json PROTOCOLS.md protocols.json)
-if [ -n "$(git status --porcelain -- . "${generated[@]/#/:!tests/bench/}")" ]; then
+if [ -n "$(git status --porcelain -- . ':!tests/bench/'{RESULTS.md,results.json,'*.svg'})" ]; then
   commit+=' with uncommitted changes'
 fi
-
-scripts/deps.sh --quiet build
-if [ "${1:-}" = replication ]; then
-  scripts/deps.sh --quiet test
-  build_with_peer_load segue_programs
-  printf "Commit %s, %s: \`./dev bench %s\`\n\n" "$commit" "$(date -u +%F)" "$*"
-  exec /usr/bin/python3 -B tests/bench/replication.py "${@:2}"
-fi
-if [[ ${1:-} =~ ^(migration|one-queue|instructions|recovery)$ ]]; then
-  build_with_peer_load segue_programs
-  printf "Commit %s, %s: \`./dev bench %s\`\n\n" "$commit" "$(date -u +%F)" "$*"
-  exec /usr/bin/python3 -B "tests/bench/${1/-/_}.py" "${@:2}"
-fi
-if [ "${1:-}" = mqtt ]; then
-  scripts/deps.sh --quiet test
-  build release segue_programs mqtt_load
-  exec /usr/bin/python3 -B tests/bench/mqtt.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"
-fi
-if [ "${1:-}" = fleet ]; then
-  scripts/deps.sh --quiet test
-  build release segue_programs
-  exec /usr/bin/python3 -B tests/bench/fleet.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"
-fi
-if [ "${1:-}" = protocols ]; then
-  build_with_peer_load segue_programs
-  exec /usr/bin/python3 -B tests/bench/protocols.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" \
-    "${@:2}"
-fi
-if [ "${1:-}" = --peers ]; then
-  scripts/deps.sh --quiet etcd
-  build_with_peer_load segue_programs
-  exec /usr/bin/python3 -B tests/bench/peers.py --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "${@:2}"
-fi
-build release segue_programs pipeline_ceiling broker_matrix
-exec build/release/bin/broker_matrix --title "Commit $commit, $(date -u +%F): \`./dev bench $*\`" "$@"
+origin="Commit $commit, $(date -u +%F): \`./dev bench ${arguments[*]}\`"
+"${driver[@]}" "${arguments[@]}" | "${python[@]}" tests/bench/report.py "$origin" "${save[@]}"

@@ -68,9 +68,8 @@ command -v npm >/dev/null || groups[slow]+=' npm'
 
 groups[demo]='python3-zmq python3-protobuf'
 groups[etcd]=etcd-server
-# For the benchmarks that use peer_load, such as `./dev bench --peers`.
-groups[peers]="libqpid-proton11-dev libnats-dev libhiredis-dev nats-server redis-server python3-pika iproute2 $profiler
-  valgrind"
+# For the benchmarks that use peer_load.
+groups[peers]="python3-pika $profiler valgrind"
 groups[compat]='python3-aio-pika ruby-bunny php-cli php-amqplib php-amqp php-dev dpkg-dev golang-go
   golang-github-rabbitmq-amqp091-go-dev golang-uber-goleak-dev python3-oslo.messaging python3-oslotest
   python3-testscenarios nagios-plugins-rabbitmq'
@@ -137,7 +136,7 @@ new_services=()
 for package in "${missing[@]}"; do
   case $package in
     prometheus | etcd-server) new_services+=("${package%-server}") ;;
-    mosquitto | nats-server | redis-server) new_services+=("$package") ;;
+    mosquitto) new_services+=("$package") ;;
   esac
 done
 for service in "${new_services[@]}"; do

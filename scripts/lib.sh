@@ -98,8 +98,6 @@ build() {
 # build_with_peer_load TARGET...: builds the load driver of the benchmarks, and the targets, with the preset "release".
 build_with_peer_load() {
   scripts/deps.sh --quiet peers
-  # CMake must run again if it last ran before the client libraries were installed.
-  grep -qs peer_load build/release/build.ninja || touch tests/bench/CMakeLists.txt
   build release peer_load "$@"
 }
 

@@ -54,7 +54,7 @@ if ! $style_only; then
   if [ ${#files[@]} -eq 0 ]; then
     # Check each folder as one translation unit, so that library headers are parsed only once. Clang's
     # static analyzer follows included .cc files only if the file name contains "UnifiedSource".
-    for folder in storage node common router server client cli tests/bench/{matrix,ceiling}; do
+    for folder in storage node common router server client cli tests/bench/matrix; do
       files+=("build/release/UnifiedSource-${folder##*/}.cc")
       git ls-files -- "$folder/*.cc" | grep -Ev "$standalone" |
         sed 's|.*|#include "&"  // NOLINT(bugprone-suspicious-include)|' >"${files[-1]}"

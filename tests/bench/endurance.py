@@ -14,7 +14,6 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-# First, because this folder has another module named monitoring.
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
 
 from pika import spec  # noqa: E402

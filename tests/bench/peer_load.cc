@@ -1,5 +1,5 @@
-// Runs one workload against one broker, and prints the result as a line of JSON. peers.py and
-// protocols.py start the brokers and call this program.
+// Runs one workload against one broker, and prints the result as a line of JSON. peers.py starts
+// the brokers and calls this program.
 #include <charconv>
 #include <cinttypes>
 #include <csignal>
@@ -17,13 +17,11 @@ namespace {
 
 constexpr const char* kPeerLoadUsage = R"(usage: peer_load BROKER PORT MODE [NAME=VALUE...]
 
-BROKER  segue, classic, quorum or stream (AMQP queue types), nats or redis,
-        or amqp10 or stomp (other protocols, with one quorum queue)
+BROKER  segue (the native protocol), or classic or quorum (AMQP queue types)
 PORT    a port of 127.0.0.1, or for an AMQP queue type also an amqp:// URL
 MODE    both     publish and consume
         publish  publish into a backlog
         consume  publish a backlog of `messages`, then measure consuming it
-        drain    consume `messages` that an earlier run has kept
         clean    delete the queues that a failed run left behind
         Only for classic and quorum, with a write for each publish and each ack:
         requests        `connections` callers that each wait for their direct reply
@@ -43,15 +41,8 @@ window=1000    most unconfirmed messages on a connection
 prefetch=1000  most unacknowledged messages of a queue
 rate=0         if not 0, publish this many messages a second and report the confirm latency
 messages=0     if not 0, end the run after this many messages
-bulk=0         if not 0, also publish up to this many messages of 16 KiB to a second queue
-keys=0         if not 0, use this many correlation ids in turn; only over AMQP
-readers=1      number of consuming connections; only for a stream, and each gets every message
-stomp_port=0   the port for stomp, which uses PORT only to create and delete the queue
-verify=0       if 1, fail unless as many messages are delivered as confirmed; only for `both`
-keep=0         if 1, do not delete the queues at the end
 ids=0          if 1, give each message a unique id
 headers=0      if 1, give each message three application headers
-tls=0          if 1, connect with TLS; only for classic and quorum
 )";
 
 template <typename Number>
@@ -71,11 +62,7 @@ void apply_setting(Workload& workload, std::string_view setting) {
     workload.seconds = parse_setting<double>(value);
     return;
   }
-  for (auto [known, flag] : {std::pair{"ids", &workload.ids},
-                             {"headers", &workload.headers},
-                             {"tls", &workload.tls},
-                             {"verify", &workload.verify},
-                             {"keep", &workload.keep}}) {
+  for (auto [known, flag] : {std::pair{"ids", &workload.ids}, {"headers", &workload.headers}}) {
     if (name != known) continue;
     *flag = parse_setting<int>(value) != 0;
     return;
@@ -86,10 +73,6 @@ void apply_setting(Workload& workload, std::string_view setting) {
                                {"window", &workload.window},
                                {"prefetch", &workload.prefetch},
                                {"rate", &workload.rate},
-                               {"bulk", &workload.bulk},
-                               {"keys", &workload.keys},
-                               {"readers", &workload.readers},
-                               {"stomp_port", &workload.stomp_port},
                                {"messages", &workload.messages}}) {
     if (name != known) continue;
     *number = parse_setting<std::size_t>(value);
@@ -117,33 +100,25 @@ std::optional<Mode> parse_mode(const std::string& name) {
   if (name == "both") return Mode::kPublishAndConsume;
   if (name == "publish") return Mode::kPublish;
   if (name == "consume") return Mode::kConsume;
-  if (name == "drain") return Mode::kDrain;
   return std::nullopt;
 }
 
 void check_workload(const Workload& workload, Mode mode) {
   if (workload.seconds <= 0 || workload.size == 0 || workload.queues == 0 ||
-      workload.connections == 0 || workload.window == 0 || workload.prefetch == 0 ||
-      workload.readers == 0) {
-    fail("seconds, size, queues, connections, readers, window and prefetch must be positive");
+      workload.connections == 0 || workload.window == 0 || workload.prefetch == 0) {
+    fail("seconds, size, queues, connections, window and prefetch must be positive");
   }
   if (workload.connections > 1 && (workload.rate > 0 || workload.messages > 0 || workload.ids)) {
     fail("rate, messages and ids require a single connection");
   }
-  if (workload.verify && mode != Mode::kPublishAndConsume) fail("verify requires the mode 'both'");
   if (workload.rate > 0 && workload.messages > 0) fail("rate and messages cannot be combined");
-  if ((mode == Mode::kConsume || mode == Mode::kDrain) && workload.messages == 0)
-    fail("the modes 'consume' and 'drain' require messages");
+  if (mode == Mode::kConsume && workload.messages == 0)
+    fail("the mode 'consume' requires messages");
 }
 
 std::unique_ptr<Broker> make_broker(const std::string& name, const Workload& workload) {
   if (name == "segue") return make_segue(workload);
-  if (name == "classic" || name == "quorum" || name == "stream")
-    return make_rabbitmq(workload, name);
-  if (name == "amqp10") return make_amqp10(workload);
-  if (name == "stomp") return make_stomp(workload);
-  if (name == "nats") return make_nats(workload);
-  if (name == "redis") return make_redis(workload);
+  if (name == "classic" || name == "quorum") return make_rabbitmq(workload, name);
   fail("unknown broker '" + name + "'");
 }
 
@@ -155,8 +130,6 @@ void print_measurement(const Measurement& result) {
     std::printf(R"(, "p50_ms": %.3f, "p99_ms": %.3f, "max_ms": %.3f)", sorted[sorted.size() / 2],
                 sorted[sorted.size() * 99 / 100], sorted.back());
   }
-  if (result.bulk_rate > 0) std::printf(R"(, "bulk_rate": %.1f)", result.bulk_rate);
-  if (result.driver_cores > 0) std::printf(R"(, "driver_cores": %.2f)", result.driver_cores);
   std::puts("}");
 }
 
@@ -174,12 +147,11 @@ int run_peer_load(const std::vector<std::string>& arguments) {
     broker->create_queues();
     print_measurement(LoadRun(*broker, workload, *mode).measure());
   } else if (arguments[2] != "clean") {
-    if (workload.bulk > 0 && workload.queues < 2) fail("bulk requires two queues");
     if (workload.rate > 0 && workload.connections > 1) fail("rate requires a single connection");
     broker->create_queues();
     print_measurement(ApplicationRun(*broker, workload).measure(arguments[2]));
   }
-  if (!workload.keep) broker->delete_queues();
+  broker->delete_queues();
   return 0;
 }
 

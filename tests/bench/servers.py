@@ -1,4 +1,4 @@
-"""Starts the other brokers on free loopback ports."""
+"""Starts RabbitMQ on free loopback ports."""
 
 import contextlib
 import os
@@ -15,15 +15,6 @@ from cluster import eventually
 from ports import reserve_port
 
 START_TIMEOUT = 180
-
-
-def make_certificate(directory):
-    """Returns the files of a self-signed certificate and of its key, and creates them if necessary."""
-    certificate, key = str(directory / "server.crt"), str(directory / "server.key")
-    if not os.path.exists(certificate):
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=bench",
-                        "-out", certificate, "-keyout", key], check=True, capture_output=True)
-    return certificate, key
 
 
 def is_listening(port):
@@ -57,16 +48,15 @@ def server(command, port, directory, environment=None, stop_signal=signal.SIGTER
 class RabbitMq:
     """A RabbitMQ cluster with its default settings, which runs within a `with` block.
 
-    `ports` are the nodes' AMQP ports, of which `port` selects the first. `tls` is the port, the certificate file and
-    the key file of a TLS listener on the first node. `management_port` gives that node the management and shovel
-    plugins. Every node also gets the `plugins`, and the lines of rabbitmq.conf in `settings`.
+    `ports` are the nodes' AMQP ports, of which `port` selects the first. `management_port` gives the first node the
+    management and shovel plugins. Every node also gets the `plugins`, and the lines of rabbitmq.conf in `settings`.
     """
 
-    def __init__(self, program, directory, nodes=1, port=None, tls=None, management_port=None,
+    def __init__(self, program, directory, nodes=1, port=None, management_port=None,
                  stop_signal=signal.SIGTERM, plugins=(), settings=()):
         self._plugins, self._settings = plugins, settings
         self._program, self._directory, self._stop_signal = program, directory, stop_signal
-        self._tls, self._management_port = tls, management_port
+        self._management_port = management_port
         self._epmd_port = reserve_port()
         self.ports = [port or reserve_port(), *(reserve_port() for _ in range(nodes - 1))]
         self._distribution_ports = [reserve_port() for _ in range(nodes)]
@@ -103,9 +93,6 @@ class RabbitMq:
         if number > 0:
             settings.append("cluster_formation.peer_discovery_backend = classic_config")
             settings += [f"cluster_formation.classic_config.nodes.{i + 1} = {name}" for i, name in enumerate(names)]
-        if number == 0 and self._tls:
-            settings += [f"listeners.ssl.1 = 127.0.0.1:{self._tls[0]}", f"ssl_options.certfile = {self._tls[1]}",
-                         f"ssl_options.keyfile = {self._tls[2]}"]
         if number == 0 and self._management_port:
             settings += ["management.tcp.ip = 127.0.0.1", f"management.tcp.port = {self._management_port}"]
             plugins = ["rabbitmq_management", "rabbitmq_shovel"]

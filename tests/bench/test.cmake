@@ -1,1 +1,2 @@
 segue_pytest(bench/Levelling ARGUMENTS ${CMAKE_CURRENT_LIST_DIR}/test_levelling.py)
+segue_pytest(bench/Report ARGUMENTS ${CMAKE_CURRENT_LIST_DIR}/test_report.py)

@@ -11,7 +11,6 @@ from pika import spec
 import servers
 from amqp_client import Closed, Connection, properties
 from cluster import SOURCE, TIMEOUT, eventually, fetch, running_cluster
-from migration import fill
 from ports import reserve_port
 from processes import pause_process
 from queue_helpers import open_channel, pending, take
@@ -48,10 +47,22 @@ class Publisher(threading.Thread):
                         self.confirmed += batch
 
 
+def fill_quorum_queue(address):
+    """Publishes BACKLOG persistent messages of 1 KiB to the new queue `q`."""
+    channel = Connection(address).channel()
+    channel.declare("q", arguments=QUEUES["quorum"])
+    channel.call(spec.Confirm.Select())
+    batch = channel.publish_frames("q", b"x" * 1024, encoded=properties(delivery_mode=2)) * WINDOW
+    for first in range(1, BACKLOG, WINDOW):
+        channel.connection.write(batch)
+        assert not channel.await_confirms(range(first, first + WINDOW))
+    channel.connection.close()
+
+
 def test_one_run_moves_the_whole_backlog_of_a_quorum_queue(rabbitmq, segue):
     management_port = reserve_port()
     with rabbitmq(management_port=management_port) as address, segue() as cluster:
-        fill(address, "quorum", BACKLOG)
+        fill_quorum_queue(address)
         report = cluster.segue("migrate", "--from", f"http://127.0.0.1:{management_port}", "--update", "--yes")
         assert f"{BACKLOG:,} messages moved, 0 counted as left" in report
 

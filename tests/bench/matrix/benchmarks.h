@@ -5,7 +5,7 @@
 #include <string>
 
 #include "common/base/status.h"
-#include "tests/bench/matrix/report.h"
+#include "tests/bench/matrix/results.h"
 
 namespace segue::bench {
 
@@ -17,12 +17,10 @@ inline constexpr std::uint64_t kSlackBytes = 4ull << 20;
 
 struct BenchmarkOptions {
   std::string binaries;        // directory of the programs under test
-  std::string baseline;        // directory of another build to compare with; may be empty
   std::string directory;       // scratch directory on the disk to measure
-  std::uint64_t seconds = 4;   // duration of each throughput and latency run
+  std::uint64_t seconds = 4;   // duration of each measurement
   std::uint64_t count = 0;     // number of messages or queues, depending on the benchmark
-  std::uint64_t bytes = 1024;  // body size for the backlog benchmark; at least 8
-  std::uint64_t minutes = 1;   // duration of the churn benchmark
+  std::uint64_t minutes = 20;  // duration of the churn benchmark
   std::function<void(const std::string&)> progress;
 };
 
@@ -30,18 +28,11 @@ struct BenchmarkOptions {
 // `results`. It returns an error if the broker misbehaves, for example by losing a message.
 // broker_matrix.cc describes the workloads.
 
-Status measure_throughput(const BenchmarkOptions& options, Results& results);
 Status measure_encryption(const BenchmarkOptions& options, Results& results);
-Status measure_latency(const BenchmarkOptions& options, Results& results);
-Status measure_drain(const BenchmarkOptions& options, Results& results);
-Status measure_garbage(const BenchmarkOptions& options, Results& results);
-Status measure_slow_garbage(const BenchmarkOptions& options, Results& results);
 Status measure_queues(const BenchmarkOptions& options, Results& results);
 Status measure_moves(const BenchmarkOptions& options, Results& results);
 Status measure_scaling(const BenchmarkOptions& options, Results& results);
 Status measure_sizing(const BenchmarkOptions& options, Results& results);
-Status measure_backlog(const BenchmarkOptions& options, Results& results);
 Status measure_churn(const BenchmarkOptions& options, Results& results);
-Status measure_patterns(const BenchmarkOptions& options, Results& results);
 
 }  // namespace segue::bench

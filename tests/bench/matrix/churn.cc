@@ -257,13 +257,13 @@ Status measure_churn(const BenchmarkOptions& options, Results& results) {
   }
   results.record("published/s", static_cast<double>(run.published) / (60 * options.minutes));
   results.record("acknowledged/s", static_cast<double>(run.acked) / (60 * options.minutes));
-  results.record("mean disk use / mean bound, second half of the run", late_file_bytes / late_bound,
-                 at_most(1));
+  results.record("mean disk use / mean bound, second half of the run",
+                 late_file_bytes / late_bound);
   results.record("seconds above the bound", std::ranges::count_if(run.samples, &Sample::excess));
   results.record("peak disk use above the GC space guarantee, first half of the run, MiB",
                  peak_excess[0] / kMib);
   results.record("peak disk use above the GC space guarantee, second half of the run, MiB",
-                 peak_excess[1] / kMib, at_most(0));
+                 peak_excess[1] / kMib);
   results.record("time to reach the bound after the load, s", run.idle_seconds);
   results.record("copied, MiB", run.garbage.copied_bytes() / kMib);
   results.record("reclaimed, MiB",

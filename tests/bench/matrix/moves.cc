@@ -42,7 +42,7 @@ class MoveBenchmark {
     for (const v1::NodeDescription& node : cluster_.nodes()) {
       const auto peak = static_cast<double>(memory_of(static_cast<pid_t>(node.pid())).peak_kib);
       results_.record(fmt::format("peak memory of {}, ratio to memory_limit", node.id()),
-                      peak * 1024 / static_cast<double>(node.memory_limit()), at_most(1));
+                      peak * 1024 / static_cast<double>(node.memory_limit()));
     }
     const auto backlog = wait_available(connection_, backlog_queue());
     if (!backlog) return backlog.status();
@@ -71,8 +71,8 @@ class MoveBenchmark {
     SEGUE_RETURN_IF_ERROR(fill(messages));
     auto times = move_while_probing();
     if (!times) return times;
-    results_.record(size + ": pause at the handover, ms", 1000 * times->longest_handover_round_trip,
-                    at_most(100));
+    results_.record(size + ": pause at the handover, ms",
+                    1000 * times->longest_handover_round_trip);
     results_.record(size + ": longest round trip of the entire move, ms",
                     1000 * times->longest_round_trip);
     return times;
@@ -158,7 +158,7 @@ class MoveBenchmark {
     const double copy_seconds = watch.seconds();
     results_.record("unthrottled move, s", move_seconds);
     results_.record("copying and syncing the same files, s", copy_seconds);
-    results_.record("speed ratio of move to copy", copy_seconds / move_seconds, at_least(0.5));
+    results_.record("speed ratio of move to copy", copy_seconds / move_seconds);
     return {};
   }
 
@@ -194,8 +194,7 @@ class MoveBenchmark {
         static_cast<double>(progress->shards()[kMovedShard].report().copied_bytes());
     results_.record("move at the default limit, MiB/s", copied / kMib / during->consume_seconds);
     results_.record("other shards without a move, messages/s", quiet);
-    results_.record("other shards during that move, ratio", during->consume_per_s() / quiet,
-                    at_least(0.8));
+    results_.record("other shards during that move, ratio", during->consume_per_s() / quiet);
     return {};
   }
 

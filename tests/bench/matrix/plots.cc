@@ -6,6 +6,7 @@
 #include <cmath>
 #include <string_view>
 
+#include "common/base/check.h"
 #include "common/text/number_format.h"
 
 namespace segue::bench {

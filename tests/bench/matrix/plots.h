@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/bench/matrix/report.h"
+#include "tests/bench/matrix/results.h"
 
 namespace segue::bench {
 

@@ -87,7 +87,7 @@ Status measure_scaling(const BenchmarkOptions& options, Results& results) {
       one_node = *rate;
     } else {
       results.record(fmt::format("{0} nodes and {0} routers, ratio to linear", nodes),
-                     *rate / (nodes * one_node), at_least(0.8));
+                     *rate / (nodes * one_node));
     }
   }
   results.plot = scaling_plot(results);

@@ -26,13 +26,7 @@ inline int check_amqp(int status, const std::string& action) {
 class AmqpConnection {
  public:
   explicit AmqpConnection(const Workload& workload) : state_(amqp_new_connection()) {
-    amqp_socket_t* const socket =
-        workload.tls ? amqp_ssl_socket_new(state_) : amqp_tcp_socket_new(state_);
-    if (workload.tls) {
-      // The benchmark's servers use a throwaway certificate on loopback.
-      amqp_ssl_socket_set_verify_peer(socket, 0);
-      amqp_ssl_socket_set_verify_hostname(socket, 0);
-    }
+    amqp_socket_t* const socket = amqp_tcp_socket_new(state_);
     check_amqp(amqp_socket_open(socket, workload.host.c_str(), workload.port), "connect");
     const auto reply =
         amqp_login(state_, workload.vhost.c_str(), 0, kAmqpFrameBytes, 0, AMQP_SASL_METHOD_PLAIN,

@@ -1,9 +1,7 @@
 #include "application_run.h"
 
 #include <algorithm>
-#include <cstdio>
 #include <optional>
-#include <random>
 
 #include "amqp_connection.h"
 #include "support.h"
@@ -21,8 +19,7 @@ constexpr std::uint64_t kMaxLead = 10'000;
 /// A broadcast also pauses while this much is undelivered, summed over the subscribers.
 constexpr std::uint64_t kMaxBroadcastLeadBytes = 25 << 20;
 constexpr std::size_t kMaxResponders = 4;
-constexpr std::size_t kBulkMessageBytes = 16 << 10;
-constexpr std::size_t kBulkWindow = 500;
+constexpr std::size_t kFillWindow = 500;
 /// Keeps a client within the ephemeral ports.
 constexpr int kMaxConnectionsPerThread = 5000;
 
@@ -117,21 +114,13 @@ class Application : public AmqpConnection {
   std::uint64_t confirmed_ = 0;
 };
 
-void announce(const char* line) {
-  std::puts(line);
-  std::fflush(stdout);
-}
-
 }  // namespace
 
 Measurement ApplicationRun::measure(const std::string& pattern) {
   fill();
-  if (workload_.bulk > 0) start_threads(1, [this] { publish_bulk(); });
   start(pattern);
   std::this_thread::sleep_for(kWarmUp);
-  announce("begin");
   const std::uint64_t completed_before = completed_;
-  const std::uint64_t bulk_before = bulk_confirmed_;
   const auto began = Clock::now();
   measuring_ = true;
   std::this_thread::sleep_for(std::chrono::duration<double>(workload_.seconds));
@@ -141,10 +130,7 @@ Measurement ApplicationRun::measure(const std::string& pattern) {
   result.seconds = std::chrono::duration<double>(Clock::now() - began).count();
   result.consumed = completed_ - completed_before;
   result.rate = static_cast<double>(result.consumed) / result.seconds;
-  result.bulk_rate = static_cast<double>(bulk_confirmed_ - bulk_before) / result.seconds;
-  announce("end");
   if (workload_.messages > 0 && completed_ == workload_.messages) fail("the backlog was too short");
-  if (workload_.bulk > 0 && bulk_confirmed_ == workload_.bulk) fail("the bulk was too small");
   stopping_ = true;
   for (std::thread& thread : threads_) thread.join();
   result.latencies_ms = std::move(latencies_ms_);
@@ -321,26 +307,11 @@ void ApplicationRun::reconnect() {
   }
 }
 
-void ApplicationRun::publish_bulk() {
-  Application publisher(workload_);
-  publisher.select_confirms();
-  // Random bytes, because some disks store repetitive data faster.
-  std::string body(kBulkMessageBytes, 0);
-  std::ranges::generate(body, std::mt19937());
-  while (!stopping_ && bulk_confirmed_ < workload_.bulk) {
-    if (publisher.unconfirmed() < kBulkWindow && publisher.published() < workload_.bulk) {
-      publisher.publish(queue_name(1), body, AMQP_DELIVERY_PERSISTENT);
-    } else {
-      bulk_confirmed_ = publisher.await_confirm(Receiver::kWait);
-    }
-  }
-}
-
 void ApplicationRun::fill() {
   const auto sender = broker_.open_sender();
   std::vector<MessageNumber> numbers;
   for (MessageNumber next = 0, confirmed = 0; confirmed < workload_.messages; numbers.clear()) {
-    while (next < std::min<std::uint64_t>(workload_.messages, confirmed + kBulkWindow)) {
+    while (next < std::min<std::uint64_t>(workload_.messages, confirmed + kFillWindow)) {
       sender->publish(0, next++, body_);
     }
     sender->flush();

@@ -21,9 +21,7 @@ class ApplicationRun {
   /// `broker` must be an AMQP broker whose queues exist. The references must outlive this object.
   ApplicationRun(Broker& broker, const Workload& workload) : broker_(broker), workload_(workload) {}
 
-  /// Runs the pattern with this name, which the usage text in peer_load.cc describes. Prints a line
-  /// when the measurement begins and another when it ends, so that the caller can observe the
-  /// broker.
+  /// Runs the pattern with this name, which the usage text in peer_load.cc describes.
   Measurement measure(const std::string& pattern);
 
  private:
@@ -44,7 +42,6 @@ class ApplicationRun {
   void subscribe();
   void get();
   void reconnect();
-  void publish_bulk();
 
   /// Publishes the workload's initial backlog in batches.
   void fill();
@@ -56,7 +53,6 @@ class ApplicationRun {
   std::atomic<bool> stopping_ = false;
   std::atomic<std::uint64_t> published_ = 0;
   std::atomic<std::uint64_t> completed_ = 0;
-  std::atomic<std::uint64_t> bulk_confirmed_ = 0;
   std::latch subscribed_{static_cast<std::ptrdiff_t>(workload_.connections)};
   std::vector<double> latencies_ms_;  // owned by the thread of publish_steadily() until it ends
   std::vector<std::thread> threads_;

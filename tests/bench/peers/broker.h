@@ -60,9 +60,5 @@ class Broker {
 /// Each function returns an adapter. `workload` must outlive the adapter and its connections.
 std::unique_ptr<Broker> make_segue(const Workload& workload);
 std::unique_ptr<Broker> make_rabbitmq(const Workload& workload, std::string queue_type);
-std::unique_ptr<Broker> make_amqp10(const Workload& workload);
-std::unique_ptr<Broker> make_stomp(const Workload& workload);
-std::unique_ptr<Broker> make_nats(const Workload& workload);
-std::unique_ptr<Broker> make_redis(const Workload& workload);
 
 }  // namespace segue::bench::peers

@@ -1,7 +1,6 @@
 #include "load_run.h"
 
 #include <algorithm>
-#include <ctime>
 #include <thread>
 
 #include "support.h"
@@ -17,8 +16,6 @@ constexpr std::uint64_t kBurstBytes = 256 << 10;
 /// Publishers pause when the consumer is this many windows behind. They would otherwise take the
 /// CPU from the consumer of a broker that accepts messages faster than it delivers them.
 constexpr std::uint64_t kMaxLeadWindows = 10;
-/// The longest wait for the deliveries that remain after the last confirm.
-constexpr std::chrono::seconds kDeliveryTimeout{30};
 
 /// Returns bytes that do not compress.
 std::string random_body(std::size_t size) {
@@ -40,26 +37,23 @@ Measurement LoadRun::measure() {
   std::vector<std::unique_ptr<Sender>> senders;
   if (mode_ == Mode::kConsume) {
     publish(*broker_.open_sender());
-  } else if (mode_ != Mode::kDrain) {
+  } else {
     while (senders.size() < workload_.connections) senders.push_back(broker_.open_sender());
   }
-  std::vector<std::unique_ptr<Receiver>> receivers;
-  while (mode_ != Mode::kPublish && receivers.size() < workload_.readers) {
-    receivers.push_back(broker_.open_receiver());
-  }
+  const auto receiver = mode_ == Mode::kPublish ? nullptr : broker_.open_receiver();
 
   // The threads wait for one another, because starting a thousand of them under load is slow.
   std::promise<void> start;
   const auto started = start.get_future().share();
   std::vector<std::jthread> threads;
-  threads.reserve(senders.size() + receivers.size());
+  threads.reserve(senders.size() + 1);
   for (auto& sender : senders) {
     threads.emplace_back([this, started, own = std::move(sender)] {
       started.wait();
       publish(*own);
     });
   }
-  for (const auto& receiver : receivers) {
+  if (receiver) {
     threads.emplace_back([this, started, &receiver] {
       started.wait();
       consume(*receiver);
@@ -70,25 +64,10 @@ Measurement LoadRun::measure() {
 
   auto result = observe();
   stopping_ = true;
-  if (workload_.verify) {
-    for (std::size_t i = 0; i < senders.size(); ++i) threads[i].join();
-    await_deliveries();
-    awaits_deliveries_ = false;
-  }
   threads.clear();
-  if (workload_.verify && consumed() != confirmed_) {
-    fail(std::to_string(confirmed_) + " messages were confirmed, but " +
-         std::to_string(consumed()) + " were delivered");
-  }
   std::sort(latencies_ms_.begin(), latencies_ms_.end());
   result.latencies_ms = std::move(latencies_ms_);
   return result;
-}
-
-void LoadRun::await_deliveries() const {
-  const auto deadline = Clock::now() + kDeliveryTimeout;
-  while (consumed() < confirmed_ && Clock::now() < deadline)
-    std::this_thread::sleep_for(Receiver::kWait);
 }
 
 Measurement LoadRun::observe() {
@@ -102,15 +81,12 @@ Measurement LoadRun::observe() {
     std::this_thread::sleep_until(start_ + length * kWarmUpShare);
     begin = Clock::now();
     confirmed_before = confirmed_;
-    consumed_before = consumed();
+    consumed_before = consumed_;
   }
-  const std::clock_t cpu_before = std::clock();
   limit_reached_.get_future().wait_until(start_ + length);
   result.confirmed = confirmed_ - confirmed_before;
-  result.consumed = consumed() - consumed_before;
+  result.consumed = consumed_ - consumed_before;
   result.seconds = std::chrono::duration<double>(Clock::now() - begin).count();
-  result.driver_cores =
-      static_cast<double>(std::clock() - cpu_before) / CLOCKS_PER_SEC / result.seconds;
 
   const auto messages = mode_ == Mode::kPublish ? result.confirmed
                         : mode_ != Mode::kPublishAndConsume
@@ -131,7 +107,7 @@ std::uint64_t LoadRun::allowance(std::uint64_t sent, std::uint64_t unconfirmed) 
   if (workload_.rate > 0) return room > 0 && scheduled_time(sent) <= Clock::now() ? 1 : 0;
   if (workload_.messages > 0) return std::min(room, workload_.messages - sent);
   const auto max_lead = kMaxLeadWindows * workload_.window * workload_.connections;
-  return mode_ == Mode::kPublishAndConsume && confirmed_ > consumed() + max_lead ? 0 : room;
+  return mode_ == Mode::kPublishAndConsume && confirmed_ > consumed_ + max_lead ? 0 : room;
 }
 
 void LoadRun::publish(Sender& sender) {
@@ -179,12 +155,10 @@ void LoadRun::publish(Sender& sender) {
 }
 
 void LoadRun::consume(Receiver& receiver) {
-  for (std::uint64_t own = 0; !stopping_ || awaits_deliveries_;) {
-    const std::size_t received = receiver.receive();
-    own += received;
-    consumed_ += received;
-    if (workload_.messages == 0 || own < workload_.messages) continue;
-    if (++finished_readers_ == workload_.readers) limit_reached_.set_value();
+  while (!stopping_) {
+    consumed_ += receiver.receive();
+    if (workload_.messages == 0 || consumed_ < workload_.messages) continue;
+    limit_reached_.set_value();
     return;
   }
 }

@@ -1,6 +1,4 @@
 // RabbitMQ, through librabbitmq: durable queues, persistent messages, confirms and manual acks.
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -111,33 +109,15 @@ class RabbitSender : public Sender {
       properties._flags |= AMQP_BASIC_MESSAGE_ID_FLAG;
       properties.message_id = amqp_view(id);
     }
-    std::string key;
-    if (workload_.keys > 0) {
-      key = std::to_string(number % workload_.keys);
-      properties._flags |= AMQP_BASIC_CORRELATION_ID_FLAG;
-      properties.correlation_id = amqp_view(key);
-    }
     if (workload_.headers) {
       properties._flags |= AMQP_BASIC_HEADERS_FLAG;
       properties.headers = {static_cast<int>(headers_.size()), headers_.data()};
     }
-    if (workload_.tls) {
-      // The library does not expose its TLS stream, so only the kernel can combine the writes.
-      set_corked(true);
-      check_amqp(
-          amqp_basic_publish(connection_.get(), kAmqpChannel, amqp_empty_bytes,
-                             amqp_view(queue_name(queue)), 0, 0, &properties, amqp_view(body)),
-          "publish");
-    } else {
-      buffer_.add(queue_name(queue), properties, body);
-    }
+    buffer_.add(queue_name(queue), properties, body);
     unconfirmed_.insert(unconfirmed_.end(), number);
   }
 
-  void flush() override {
-    buffer_.write_to(amqp_get_sockfd(connection_.get()));
-    set_corked(false);
-  }
+  void flush() override { buffer_.write_to(amqp_get_sockfd(connection_.get())); }
 
   void poll(std::chrono::microseconds timeout, std::vector<MessageNumber>& confirmed) override {
     for (; connection_.has_input(timeout); timeout = {}) {
@@ -159,12 +139,6 @@ class RabbitSender : public Sender {
   }
 
  private:
-  void set_corked(int corked) {
-    if (std::exchange(corked_, corked) == corked) return;
-    setsockopt(amqp_get_sockfd(connection_.get()), IPPROTO_TCP, TCP_CORK, &corked, sizeof corked);
-  }
-
-  int corked_ = 0;
   const Workload& workload_;
   AmqpConnection connection_;
   std::vector<amqp_table_entry_t> headers_;
@@ -174,16 +148,15 @@ class RabbitSender : public Sender {
 
 class RabbitReceiver : public Receiver {
  public:
-  RabbitReceiver(const Workload& workload, bool is_stream)
+  explicit RabbitReceiver(const Workload& workload)
       : connection_(workload), batch_(std::max<std::size_t>(1, workload.prefetch / 4)) {
     const auto prefetch = static_cast<std::uint16_t>(workload.prefetch);
     amqp_basic_qos(connection_.get(), kAmqpChannel, 0, prefetch, /*global=*/0);
     connection_.check_reply("basic.qos");
-    auto start = amqp_text_entry("x-stream-offset", "first");
     for (std::size_t queue = 0; queue < workload.queues; ++queue) {
       amqp_basic_consume(connection_.get(), kAmqpChannel, amqp_view(queue_name(queue)),
                          amqp_empty_bytes, /*no_local=*/0, /*no_ack=*/0, /*exclusive=*/0,
-                         {is_stream ? 1 : 0, &start});
+                         amqp_empty_table);
       connection_.check_reply("basic.consume");
     }
   }
@@ -239,7 +212,7 @@ class RabbitBroker : public Broker {
   }
 
   std::unique_ptr<Receiver> open_receiver() override {
-    return std::make_unique<RabbitReceiver>(workload_, queue_type_ == "stream");
+    return std::make_unique<RabbitReceiver>(workload_);
   }
 
  private:

@@ -23,15 +23,8 @@ struct Workload {
   std::size_t prefetch = 1000;
   std::size_t rate = 0;
   std::size_t messages = 0;
-  std::size_t bulk = 0;
-  std::size_t keys = 0;
-  std::size_t readers = 1;
-  std::size_t stomp_port = 0;
-  bool verify = false;
-  bool keep = false;
   bool ids = false;
   bool headers = false;
-  bool tls = false;
 };
 
 struct ApplicationHeader {
