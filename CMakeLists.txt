@@ -30,7 +30,8 @@ endif()
 option(SEGUE_WERROR "Treat GCC's warnings as errors" ${werror_default})
 set(SEGUE_SANITIZE "" CACHE STRING "Sanitizers, as for -fsanitize=")
 set(SEGUE_PROFILE "" CACHE STRING "The step of profile-guided optimization: generate or use. See scripts/optimize.sh")
-# Most compile time goes into headers and templates, which a unity build processes once per batch.
+# Most compile time goes into headers and templates, which a unity build processes once per batch. A precompiled
+# header saves only the parsing, so it pays off only with small batches.
 option(CMAKE_UNITY_BUILD "Compile source files in batches" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 64 CACHE STRING "Source files per batch")
 

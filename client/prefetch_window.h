@@ -9,7 +9,8 @@
 namespace segue::client {
 
 /// Chooses the prefetch limit of a consumer that has not set one, so that the consumer buffers
-/// about a second of its own work.
+/// about a second of its own work. A large fixed limit would let buffered jobs time out beside idle
+/// workers, and a small one would cost a round trip for each message.
 ///
 /// The window is the number of messages that the application settles in a period of about a second.
 /// It grows at once and shrinks at the end of a period. It is also large enough for the messages

@@ -17,7 +17,7 @@ namespace segue::cli {
 
 /// Moves the messages of some queues from one AMQP 0-9-1 broker to another, on its own thread and
 /// over one connection to each. Reconnects after a failure. No message is lost, and a failure
-/// duplicates at most one window per queue. See docs/decisions/0065-migration.md.
+/// duplicates at most one window per queue.
 ///
 /// The public functions are thread-safe.
 class Shovel {

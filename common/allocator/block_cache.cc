@@ -1,7 +1,7 @@
 // Replaces operator new and operator delete in the server programs, so that the event loop's thread
 // reuses the small blocks that it has just freed. A lone message needs about a hundred of them, and
 // this cache takes a fifth of malloc's instructions. All blocks still come from malloc, so any
-// thread may free them, and MemoryGauge sees them. See docs/decisions/0085-a-cheaper-message.md.
+// thread may free them, and MemoryGauge sees them. See docs/decisions/0061-fewer-wake-ups.md.
 
 #include <malloc.h>
 

@@ -13,7 +13,8 @@ namespace segue {
 /// A compiled regular expression with bounded matching work, so untrusted patterns are safe.
 ///
 /// RE2 runs every expression that it supports, in linear time. PCRE2 runs the others, such as
-/// lookahead, by backtracking with a limit. Copies share the compiled program. Thread-safe.
+/// lookahead, by backtracking with a limit. The limit counts steps, because a time limit would make
+/// nodes disagree. Copies share the compiled program. Thread-safe.
 class Pattern {
  public:
   /// Maximum length of an expression.

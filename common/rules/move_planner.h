@@ -12,7 +12,8 @@
 namespace segue {
 
 /// Chooses a destination node for each shard, so that little data has to move. The result depends
-/// only on the input. Not thread-safe.
+/// only on the input. Even shard counts come before even bytes, because the count predicts a node's
+/// future load, whereas a backlog may be gone in a minute. Not thread-safe.
 class MovePlanner {
  public:
   struct Shard {

@@ -31,7 +31,7 @@ struct CatalogLimits {
 /// resize except for a split, a pause, and changes to the cluster's structure.
 ///
 /// Returns PRECONDITION_FAILED for more than kMaxArgumentValues, and RESOURCE_ERROR if the cluster
-/// or the virtual host has reached a limit or its share of memory (docs/decisions/0049 and 0076).
+/// or the virtual host has reached a limit or its share of memory (docs/decisions/0076).
 /// Also returns RESOURCE_ERROR if the bindings of an MQTT session's queue would take too much.
 Status check_quotas(const CatalogState& state, const CatalogLimits& limits,
                     const v1::CatalogOperation& operation, const v1::CatalogChange& change);

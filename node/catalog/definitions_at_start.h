@@ -27,8 +27,9 @@ Result<std::vector<DefinitionsDocument>> load_definitions_documents(
     const std::vector<std::string>& paths, std::vector<DefinitionsDocument> documents = {});
 
 /// Applies definitions files when the catalog leader starts. Creates missing objects and leaves
-/// existing ones unchanged, warning if they differ. Handles a bounded number per loop iteration and
-/// retries with backoff if the disk is full. Does no I/O. Reactor thread only.
+/// existing ones unchanged, warning if they differ, so that a restart does not undo an operator's
+/// change. Handles a bounded number per loop iteration and retries with backoff if the disk is
+/// full. Does no I/O. Reactor thread only.
 class DefinitionsAtStart {
  public:
   /// `leader` and `log` must outlive this object. Once this object is destroyed, `leader` must not

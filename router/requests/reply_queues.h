@@ -9,7 +9,8 @@ namespace segue::router {
 
 /// Implements direct reply-to. A session that consumes from the pseudo-queue amq.reply-to actually
 /// consumes from its own exclusive queue. That queue is declared on first use. In a session with
-/// channels, each reply consumer gets a queue that ends with it. Not thread-safe.
+/// channels, each reply consumer gets a queue that ends with it. Replies are ordinary publishes, so
+/// routers need no links to each other. Not thread-safe.
 class ReplyQueues {
  public:
   ReplyQueues(TopologyRequests& topology, QueueRequests& queues, SessionTable& sessions)

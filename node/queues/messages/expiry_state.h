@@ -31,7 +31,7 @@ class ExpiryState {
   bool in_delay_lane() const { return delay_lane_; }
   const ExpiryRule& rule() const { return *rule_; }
   /// Sets the queue TTL of the messages from `first` on, which must be new. Earlier messages keep
-  /// theirs (docs/decisions/0045). Pass kNoExpiration for no TTL.
+  /// theirs. Pass kNoExpiration for no TTL.
   void set_ttl(Sequence first, std::int64_t ttl_ms);
   /// Sets the queue TTL of all messages, unless it is known from the log or the checkpoint.
   void set_initial_ttl(std::int64_t ttl_ms) {

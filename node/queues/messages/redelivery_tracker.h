@@ -17,7 +17,8 @@ namespace segue::node {
 ///
 /// Single deliveries are not logged. The log holds a delivery watermark instead: the highest
 /// sequence that may be delivered. After a restart, every message up to the watermark is flagged as
-/// redelivered (docs/decisions/0004). Reactor thread only.
+/// redelivered. Logging each delivery would be expensive, and flagging every message would make the
+/// flag useless. Reactor thread only.
 class RedeliveryTracker {
  public:
   /// Returns the committed delivery watermark: the highest sequence that the queue may deliver.

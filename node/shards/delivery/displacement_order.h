@@ -9,7 +9,7 @@
 
 namespace segue::node {
 
-/// Knows which of a queue's displacing consumers is the newest (docs/decisions/0090).
+/// Knows which of a queue's displacing consumers is the newest.
 ///
 /// The node gives each such consumer a subscription time, which its router repeats as
 /// Subscribe.subscribed_ms whenever it resubscribes. The newest time is kept after its consumer has

@@ -26,7 +26,7 @@ namespace segue::node {
 using RefusedRoutes = std::set<std::pair<PeerId, std::uint32_t>>;
 
 /// Implements ShardHost and ReplicaHost by starting and stopping the components that act on a
-/// shard's queues (docs/decisions/0030). Reactor thread only.
+/// shard's queues (docs/decisions/0018). Reactor thread only.
 class ShardRoles final : public ShardHost, public ReplicaHost {
  public:
   /// The references must outlive this object.

@@ -12,9 +12,10 @@
 
 namespace segue::node {
 
-/// Removes the first ready message of each lane at the moment it expires (docs/decisions/0045). The
-/// work depends on the number of expired messages, not on the length or number of queues. Reads
-/// only the index entries of messages on disk, never bodies. Reactor thread only.
+/// Removes the first ready message of each lane at the moment it expires. Each lane has one timer,
+/// because a timer per message would cost memory in proportion to a backlog on disk. The work
+/// depends on the number of expired messages, not on the length or number of queues. Reads only the
+/// index entries of messages on disk, never bodies. Reactor thread only.
 class HeadExpiry {
  public:
   /// The references must outlive this object and its pending disk reads.
