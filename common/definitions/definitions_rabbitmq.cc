@@ -88,9 +88,8 @@ class RabbitReader {
   Status read() {
     SEGUE_RETURN_IF_ERROR(check_document());
     Members top(document_, "");
-    const bool is_migration = options_.mode == Mode::kMigration;
-    is_export_ = is_migration || top.has("rabbit_version") || top.has("rabbitmq_version");
-    to_.from_rabbitmq = is_migration || (is_export_ && top.text("product_name", "") != "Segue");
+    author_ = find_author(top);
+    to_.from_rabbitmq = author_ == Author::kRabbitMq;
     SEGUE_RETURN_IF_ERROR(
         each("vhosts", options_.from_vhost ? &RabbitReader::skipped_vhost : &RabbitReader::vhost,
              {"name", "limits", "metadata", "description", "tags", kDefaultQueueType, "tracing",
@@ -129,7 +128,24 @@ class RabbitReader {
   using Mode = ReadDefinitionsOptions::Mode;
   using Fields = std::initializer_list<std::string_view>;
   using ReadItem = Status (RabbitReader::*)(const JsonValue& item, const std::string& path);
+  enum class Author {
+    kPerson,  // or `segue definitions export`, whose output people edit
+    kSegue,   // its HTTP API
+    kRabbitMq,
+  };
+  /// What a note reports about its object.
+  enum class Effect {
+    kAdapted,   // it is imported with a change, or it had no effect anyway
+    kSkipped,   // it is a feature of RabbitMQ, or a part that the caller has not selected
+    kRejected,  // it cannot be imported, which may be due to a typing error
+  };
 
+  Author find_author(Members& top) const {
+    if (options_.mode == Mode::kMigration) return Author::kRabbitMq;
+    if (!top.has("rabbit_version") && !top.has("rabbitmq_version")) return Author::kPerson;
+    return top.text("product_name", "") == "Segue" ? Author::kSegue : Author::kRabbitMq;
+  }
+  bool is_handwritten() const { return author_ == Author::kPerson; }
   Status check_document() const {
     if (find_member(document_, "segue_definitions") != nullptr) {
       return invalid_definitions(
@@ -176,30 +192,29 @@ class RabbitReader {
       for (const char* const member : {"name", "user", "exchange", "component"})
         identity += '\0' + members.text(member, "");
       // A repeated binding replaces nothing.
-      if (!is_export_ && !members.has("source") && !seen.insert(identity).second)
-        note(true, path, "is in the document twice");
+      if (is_handwritten() && !members.has("source") && !seen.insert(identity).second)
+        note(Effect::kRejected, path, "is in the document twice");
       return Status();
     });
   }
-  void note(bool left_out, std::string object, std::string text) {
-    if (left_out && !is_export_ && options_.mode == Mode::kStrict && refusal_.is_ok()) {
+  void note(Effect effect, std::string object, std::string text) {
+    const bool is_refused =
+        effect == Effect::kRejected && is_handwritten() && options_.mode == Mode::kStrict;
+    if (is_refused && refusal_.is_ok()) {
       refusal_ = invalid_definitions(
           fmt::format("{} cannot be imported as written: {}. Correct the file, or add "
                       "\"rabbit_version\" to it to skip what Segue does not support",
                       path_, text));
     }
-    to_.notes.push_back({left_out, std::move(object), std::move(text)});
+    to_.notes.push_back({effect != Effect::kAdapted, std::move(object), std::move(text)});
   }
-  /// Notes something that is left out, but is no typing error: a feature of RabbitMQ, or a part
-  /// that the caller has not selected.
-  void note_intended(std::string object, std::string text) {
-    to_.notes.push_back({true, std::move(object), std::move(text)});
+  /// Segue also exports the arguments that had no effect, so dropping one of those loses nothing.
+  Effect effect_of_dropping_argument() const {
+    return author_ == Author::kSegue ? Effect::kAdapted : Effect::kRejected;
   }
-  /// The HTTP API also exports the arguments that had no effect, so dropping one loses nothing.
-  bool is_own_export() const { return is_export_ && !to_.from_rabbitmq; }
   /// Returns true if `check` has passed. Otherwise reports that `object` is left out.
   bool passes(const Status& check, const std::string& object) {
-    if (!check) note(true, object, check.message());
+    if (!check) note(Effect::kRejected, object, check.message());
     return check.is_ok();
   }
   /// Returns the virtual host to import the item into, or nullopt if that one is not imported.
@@ -231,7 +246,7 @@ class RabbitReader {
   void note_default_queue_type(const JsonValue& item) {
     if (default_type_in(item) != kQuorumType) return;
     note(
-        false, fmt::format("virtual host '{}'", printable(options_.vhost)),
+        Effect::kAdapted, fmt::format("virtual host '{}'", printable(options_.vhost)),
         "needs the default queue type 'quorum', which this import does not set (segue vhost create "
         "--default-queue-type)");
   }
@@ -268,12 +283,12 @@ class RabbitReader {
     const std::string type = default_type_in(item);
     if (!type.empty()) labels[kDefaultQueueType].set_string_value(type);
     if (metadata.ByteSizeLong() > kMaxVhostMetadataBytes) {
-      note(false, label, "its description and tags are too long, and are ignored");
+      note(Effect::kAdapted, label, "its description and tags are too long, and are ignored");
       labels.clear();
       if (!type.empty()) labels[kDefaultQueueType].set_string_value(type);
     }
     if (!type.empty() && type != "undefined" && type != kClassicType && type != kQuorumType) {
-      note(true, label,
+      note(Effect::kRejected, label,
            fmt::format("its default queue type '{}' is not supported and is ignored",
                        printable(type)));
       labels.erase(kDefaultQueueType);
@@ -281,7 +296,8 @@ class RabbitReader {
     to_.definitions.vhosts[name].set_name(name);
     if (!labels.empty()) *to_.definitions.vhosts[name].mutable_metadata() = metadata;
     const JsonValue* limits = find_member(item, "limits");
-    if (limits == nullptr || limits->empty() || (is_export_ && !limits->is_object())) return {};
+    if (limits == nullptr || limits->empty() || (!is_handwritten() && !limits->is_object()))
+      return {};
     return take_limits(name, *limits, path + ".limits");
   }
   Status parameter(const JsonValue& item, const std::string& path) {
@@ -301,10 +317,10 @@ class RabbitReader {
     if (component == "shovel" || component.starts_with("federation")) {
       const std::optional<std::string> vhost = destination(members);
       if (!vhost) return members.status();
-      note_intended(object(printable(component).c_str(), *vhost, members.text("name", "")),
-                    component == "shovel"
-                        ? shovel_advice(*value)
-                        : "federation is not supported; link the sites with `segue shovel`");
+      note(Effect::kSkipped, object(printable(component).c_str(), *vhost, members.text("name", "")),
+           component == "shovel"
+               ? shovel_advice(*value)
+               : "federation is not supported; link the sites with `segue shovel`");
       return members.status();
     }
     if (component != "vhost-limits") {
@@ -316,8 +332,8 @@ class RabbitReader {
     // The value is an empty list once the last limit has been cleared.
     if (!members.status() || !vhost || value->empty()) return members.status();
     if (options_.from_vhost) {
-      note_intended(fmt::format("the limits of virtual host '{}'", printable(*vhost)),
-                    "are not set by this import of its contents; use segue vhost create --update");
+      note(Effect::kSkipped, fmt::format("the limits of virtual host '{}'", printable(*vhost)),
+           "are not set by this import of its contents; use segue vhost create --update");
       return {};
     }
     return take_limits(*vhost, *value, path + ".value");
@@ -326,8 +342,8 @@ class RabbitReader {
     Members members(item, path);
     const std::string name = members.text("name");
     if (!contains(kClusterLabels, name))
-      note_intended(fmt::format("global parameter '{}'", printable(name)),
-                    "not supported by Segue");
+      note(Effect::kSkipped, fmt::format("global parameter '{}'", printable(name)),
+           "not supported by Segue");
     return members.status();
   }
   Status take_limits(const std::string& vhost, const JsonValue& limits, const std::string& path) {
@@ -347,17 +363,18 @@ class RabbitReader {
       const auto limit = std::find_if(known.begin(), known.end(),
                                       [&](const auto& one) { return name == one.api_name; });
       if (limit == known.end()) {
-        note(true, label,
+        note(Effect::kRejected, label,
              fmt::format("its limit '{}' is not supported and is ignored", printable(name)));
         continue;
       }
-      if (!is_export_ && as_integer(item.value()) == nullptr)
-        note(true, label, fmt::format("its limit '{}' is not a 64-bit integer", name));
+      if (is_handwritten() && as_integer(item.value()) == nullptr)
+        note(Effect::kRejected, label, fmt::format("its limit '{}' is not a 64-bit integer", name));
       // A negative value means unlimited.
       if (as_integer(item.value()) == nullptr || *as_integer(item.value()) < 0) continue;
       limit->set(definition, static_cast<std::uint64_t>(*as_integer(item.value())));
-      if (!to_.from_rabbitmq || (name != "max-connections" && name != "max-channels")) continue;
-      note(false, label,
+      if (author_ != Author::kRabbitMq || (name != "max-connections" && name != "max-channels"))
+        continue;
+      note(Effect::kAdapted, label,
            fmt::format("its limit {} becomes {}, which applies per router", name, limit->name));
     }
   }
@@ -378,9 +395,9 @@ class RabbitReader {
         !make_exchange_router(type, arguments)) {
       std::string text = fmt::format("exchange type '{}' is not supported", printable(routing));
       if (routing.starts_with("x-")) {
-        note_intended(label, std::move(text));  // a plugin's type
+        note(Effect::kSkipped, label, std::move(text));  // a plugin's type
       } else {
-        note(true, label, std::move(text));
+        note(Effect::kRejected, label, std::move(text));
       }
       left_out_exchanges_.emplace(*vhost, name);
       return {};
@@ -389,7 +406,7 @@ class RabbitReader {
       if (is_exchange_argument(type, argument)) {
         (*exchange.mutable_arguments())[argument] = arguments.at(argument);
       } else {
-        note(!is_own_export(), label,
+        note(effect_of_dropping_argument(), label,
              fmt::format("its argument '{}' is not supported and is ignored", printable(argument)));
       }
     }
@@ -415,7 +432,7 @@ class RabbitReader {
     if (!members.status() || !vhost) return members.status();
     const std::string label = object("queue", *vhost, name);
     if (name.starts_with("amq.")) {
-      note(true, label, "names that begin with 'amq.' are reserved");
+      note(Effect::kRejected, label, "names that begin with 'amq.' are reserved");
       left_out_queues_.emplace(*vhost, name);
       return {};
     }
@@ -427,17 +444,18 @@ class RabbitReader {
     // The application will declare the type, which an export may state outside the arguments.
     const std::string type = members.text("type", "");
     if (!arguments.contains("x-queue-type") &&
-        (is_export_ ? contains(kQueueTypes, type) : !type.empty())) {
+        (is_handwritten() ? !type.empty() : contains(kQueueTypes, type))) {
       (*queue.mutable_arguments())["x-queue-type"].set_string_value(type);
-    } else if (!is_export_ && !type.empty() && type != arguments["x-queue-type"].string_value()) {
-      note(true, label,
+    } else if (is_handwritten() && !type.empty() &&
+               type != arguments["x-queue-type"].string_value()) {
+      note(Effect::kRejected, label,
            fmt::format("its type '{}' differs from its argument 'x-queue-type'", printable(type)));
     }
     const FieldMap effective = effective_arguments(queue);
     for (const std::string& argument : members.field_names("arguments")) {
       // In a handwritten file, keep an unknown argument so that check_queue() refuses it below.
       // Dropping a misspelled argument would create a queue without the intended setting.
-      if (is_standard_argument(argument) || (!is_export_ && why_unsupported(argument).empty()))
+      if (is_standard_argument(argument) || (is_handwritten() && why_unsupported(argument).empty()))
         continue;
       if (effective.contains(argument)) {
         (*queue.mutable_arguments())[argument] = effective.at(argument);
@@ -447,7 +465,8 @@ class RabbitReader {
       std::string why(why_unsupported(argument));
       const bool unknown = why.empty() && find_queue_argument(argument) == nullptr;
       if (why.empty()) why = unknown ? "is not supported" : "has no effect with this value";
-      note(!is_own_export() && (unknown || argument == kDeduplicationPlugin), label,
+      const bool is_needed = unknown || argument == kDeduplicationPlugin;
+      note(is_needed ? effect_of_dropping_argument() : Effect::kAdapted, label,
            fmt::format("its argument '{}' is ignored: it {}", printable(argument), why));
     }
     queue.set_vhost(*vhost);
@@ -468,7 +487,7 @@ class RabbitReader {
     const std::string to = members.text("destination");
     const std::string kind = members.text("destination_type", "queue");
     const bool to_queue = kind == "queue";
-    if (!to_queue && kind != "exchange" && !is_export_)
+    if (!to_queue && kind != "exchange" && is_handwritten())
       return invalid_definitions(path + ".destination_type must be 'queue' or 'exchange'");
     if (to_queue) {
       binding.set_queue(to);
@@ -484,7 +503,7 @@ class RabbitReader {
     if (to_queue && find_member(document_, "rabbitmq_version") != nullptr &&
         !to_.definitions.queues.contains({*vhost, to}) &&
         !left_out_queues_.contains({*vhost, to})) {
-      note(false, binding_text(binding) + where(*vhost),
+      note(Effect::kAdapted, binding_text(binding) + where(*vhost),
            "belongs to an exclusive queue, whose client binds it again");
       return {};
     }
@@ -493,7 +512,7 @@ class RabbitReader {
     if (valid) {
       to_.definitions.bindings.push_back(std::move(binding));
     } else {
-      note_intended(binding_text(binding) + where(*vhost), valid.message());
+      note(Effect::kSkipped, binding_text(binding) + where(*vhost), valid.message());
     }
     return {};
   }
@@ -546,7 +565,7 @@ class RabbitReader {
                                : std::strtod(big_integer_digits(*priority)->c_str(), nullptr);
       policy.set_priority(
           static_cast<std::int32_t>(std::clamp<double>(std::ceil(exact), INT32_MIN, INT32_MAX)));
-      note(false, label,
+      note(Effect::kAdapted, label,
            fmt::format("its priority becomes {}; check the order of the policies",
                        policy.priority()));
     }
@@ -555,9 +574,9 @@ class RabbitReader {
         std::string text =
             fmt::format("its key '{}' is not supported and is ignored", printable(key));
         if (is_rabbitmq_policy_key(key)) {
-          note_intended(label, std::move(text));
+          note(Effect::kSkipped, label, std::move(text));
         } else {
-          note(true, label, std::move(text));
+          note(Effect::kRejected, label, std::move(text));
         }
         continue;
       }
@@ -594,18 +613,19 @@ class RabbitReader {
     if (plain) user.set_password_hash(hash_password(password));
     const bool compatible = plain || contains(kHashings, hashing);
     if (user.password_hash().empty() && password.empty()) {
-      if (to_.from_rabbitmq || !members.has("password_hash"))
-        note(false, label, "has no password, and can log in only with a client certificate");
+      if (author_ == Author::kRabbitMq || !members.has("password_hash"))
+        note(Effect::kAdapted, label,
+             "has no password, and can log in only with a client certificate");
     } else if (!compatible || !check_password_hash(user.password_hash())) {
       note(
-          true, label,
+          Effect::kRejected, label,
           fmt::format("its password cannot be imported ({}): recreate the user (segue user create)",
                       compatible ? "no valid password or password_hash" : printable(hashing)));
       left_out_users_.insert(user.name());
       return {};
     }
-    if (to_.from_rabbitmq && user.name() == kGuestUser) {
-      note(false, label,
+    if (author_ == Author::kRabbitMq && user.name() == kGuestUser) {
+      note(Effect::kAdapted, label,
            "can log in only from a router's own host, unless security.allow_remote_guest is set");
     }
     if (plain) to_.definitions.passwords[user.name()] = password;
@@ -615,7 +635,7 @@ class RabbitReader {
     };
     if (tags.size() > kMaxUserTags + contains(tags, kAdministratorTag) ||
         std::ranges::any_of(tags, is_invalid)) {
-      note(false, label,
+      note(Effect::kAdapted, label,
            "has too many tags, or an invalid one; only those that grant a role are kept");
       std::erase_if(tags, [](const std::string& tag) { return !contains(kRoleTags, tag); });
     }
@@ -640,7 +660,8 @@ class RabbitReader {
     }
     const std::string label = object("permission of user", permission.vhost(), permission.user());
     if (unrestricted_.contains({permission.vhost(), permission.user()})) {
-      note(true, label, "would grant too much without the topic permission that is left out");
+      note(Effect::kRejected, label,
+           "would grant too much without the topic permission that is left out");
       return {};
     }
     if (!passes(check_patterns(permission), label)) return {};
@@ -656,7 +677,7 @@ class RabbitReader {
       return members.status();
     const std::string label = object("topic permission of user", topic.vhost(), name);
     if (!check_name("exchange", topic.exchange())) {
-      note(false, label,
+      note(Effect::kAdapted, label,
            fmt::format("restricts nothing and is ignored, because {} cannot be a topic exchange",
                        quoted_name(topic.exchange())));
       return {};
@@ -689,14 +710,14 @@ class RabbitReader {
       std::size_t number = value.size();
       if (name == "users" || name == "permissions" || name == "topic_permissions") {
         if (options_.from_vhost && number > 0) {
-          note_intended(name, "are cluster-wide: omit --from-vhost to import them");
+          note(Effect::kSkipped, name, "are cluster-wide: omit --from-vhost to import them");
         }
         continue;
       }
       if (name == "parameters") number = other_parameters_;
       if (number == 0) continue;
       path_ = printable(name);
-      note(true, printable(name),
+      note(Effect::kRejected, printable(name),
            fmt::format("not supported by Segue ({} in the document)", number));
     }
   }
@@ -708,9 +729,9 @@ class RabbitReader {
     for (const auto& [vhost, objects] : objects_of_) {
       names += fmt::format("{}{}'", names.empty() ? "'" : ", '", printable(vhost));
       if (vhost == wanted) continue;
-      note_intended(fmt::format("virtual host '{}'", printable(vhost)),
-                    fmt::format("has {}; omit --from-vhost to import everything",
-                                counted(objects, "object")));
+      note(Effect::kSkipped, fmt::format("virtual host '{}'", printable(vhost)),
+           fmt::format("has {}; omit --from-vhost to import everything",
+                       counted(objects, "object")));
     }
     if (objects_of_.empty() || objects_of_.contains(wanted)) return {};
     return invalid_definitions(
@@ -721,10 +742,7 @@ class RabbitReader {
   const JsonValue& document_;
   const ReadDefinitionsOptions& options_;
   ReadDefinitions& to_;
-  /// True if a broker wrote the document, as opposed to a person or `segue definitions export`.
-  /// True if a broker wrote the document, and false if a person did, who may have made a typing
-  /// error. ReadDefinitions::from_rabbitmq specifies which broker.
-  bool is_export_ = false;
+  Author author_ = Author::kPerson;
   std::string path_;  // of the item that is being read
   Status refusal_;    // the first loss that Mode::kStrict does not accept
   std::set<Definitions::Key> left_out_exchanges_;
