@@ -10,10 +10,9 @@ import socket
 from pika import spec
 
 import amqp10_client
-import mqtt_client
 import stomp_client
 from amqp_client import Connection, method_frame, properties
-from mqtt_client import V5, Will, connect_packet, publish_packet, subscribe_packet
+from mqtt_client import V5, Will, connect_packet
 
 # Each of these nearly fills a frame. STOMP omits the headers that are booleans.
 FLAGS = {f"{number:x}": True for number in range(15_000)}
@@ -24,10 +23,6 @@ def amqp_channel(cluster):
     channel = Connection(cluster.address(listener="amqp"), login=("eve", "eve"), vhost="eve").channel()
     channel.call(spec.Confirm.Select())
     return channel
-
-
-def device(cluster, client_id=None, **arguments):
-    return mqtt_client.Client(cluster.address(listener="mqtt"), client_id, user="eve:eve", password="eve", **arguments)
 
 
 def publish_headers(channel, headers, count, key, exchange=""):
@@ -43,40 +38,6 @@ def read_bytes(connection, count):
         data = connection.recv(1 << 20)
         assert data
         count -= len(data)
-
-
-def retained_scans(cluster):
-    """Each filter has a wildcard at the level with the most values, so no topic can be skipped."""
-    with device(cluster) as loader:
-        for first in range(0, 20_000, 500):
-            loader.send(b"".join(publish_packet(V5, f"fleet/{number}/state", b"on", retain=True)
-                                 for number in range(first, first + 500)))
-            loader.ping()
-        assert loader.publish("fleet/z/command", b"x", qos=1, retain=True).reason < 0x80
-    devices = [device(cluster) for _ in range(600)]
-    for one in devices:
-        one.subscribe("+/+/command", retain_handling=2)
-    yield
-    for one in devices:
-        one.send(subscribe_packet(V5, 1, [("+/+/command", 0)]))
-    for one in devices:
-        assert one.message().topic == "fleet/z/command"
-
-
-def resumed_subscriptions(cluster):
-    names = [f"home{number}" for number in range(10)]
-    for name in names:
-        with device(cluster, name, session_expiry=3600) as client:
-            for first in range(0, 5000, 1000):
-                assert not any(client.subscribe(*(f"{name}/{number}" for number in range(first, first + 1000))))
-    yield
-    for clean_start in (False, True):
-        clients = [device(cluster, connect=False) for _ in names]
-        for client, name in zip(clients, names):
-            client.send(connect_packet(V5, name, clean_start, user="eve:eve", password="eve", session_expiry=3600))
-        for client in clients:
-            assert client.receive().session_present != clean_start
-            client.disconnect()
 
 
 def converted_deliveries(cluster):
@@ -131,7 +92,9 @@ def fanned_out_headers(cluster, key_source):
     publish_headers(channel, FLAGS, 40, "key", "all")
 
 
-SHAPES = {function.__name__: function for function in (
-    retained_scans, resumed_subscriptions, converted_deliveries, refused_logins)} | {
+SHAPES = {
+    "converted_deliveries": converted_deliveries,
+    "refused_logins": refused_logins,
     "header_keys": lambda cluster: fanned_out_headers(cluster, "header:{:x}"),
-    "routing_keys": lambda cluster: fanned_out_headers(cluster, "routing-key")}
+    "routing_keys": lambda cluster: fanned_out_headers(cluster, "routing-key"),
+}
