@@ -21,7 +21,7 @@ constexpr std::size_t kSizeClasses = 128;
 constexpr std::size_t kMaxCachedBytes = (kSizeClasses - 1) * kStepBytes + kExtraBytes;
 
 // A loop iteration that serves a hundred clients needs that many blocks of each small class at
-// once.
+// once. With only 15, batches to many queues and MQTT batches take about 5 % more instructions.
 constexpr std::size_t kMaxBlocks = 199;  // gives a FreeList an odd number of cache lines
 constexpr std::size_t kMaxBytesPerClass = 32 << 10;
 
