@@ -91,5 +91,27 @@ TEST_F(Browse, Line23ListsTheHighestPriorityFirst) {
   }
 }
 
+TEST_F(Browse, TheClientPagesThroughTheKeysThatMatchAPattern) {
+  queue("q", {{"x-last-value", true}, {"x-key-source", "routing-key"}});
+  Binding everything;
+  everything.exchange = "amq.topic";
+  everything.queue = "q";
+  everything.routing_key = "#";
+  bind(everything);
+  publish_routed("amq.topic", "a.2", "old");
+  for (const char* const key : {"a.3", "b.1", "a.2", "a.1"}) publish_routed("amq.topic", key, key);
+
+  std::vector<std::string> bodies;
+  Admin::BrowsePage page;
+  do {
+    auto next = admin().browse_keys("q", "a.*", page.through_key, /*max_bytes=*/1);
+    ASSERT_TRUE(next) << next.error().to_string();
+    page = std::move(*next);
+    ASSERT_LE(page.messages.size(), 1u);
+    for (const Message& message : page.messages) bodies.push_back(message.body);
+  } while (page.more);
+  EXPECT_EQ(bodies, (std::vector<std::string>{"a.1", "a.2", "a.3"}));
+}
+
 }  // namespace
 }  // namespace segue::client
