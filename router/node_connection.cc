@@ -84,7 +84,7 @@ void NodeConnection::on_up(const v1::PeerHelloOk& hello) {
 void NodeConnection::on_down(const Status& /*reason*/) {
   awaited_frame_ = 0;
   if (deferred_.empty()) return router_.on_node_down(link_.node_id(), link_.why_down());
-  // The held frames may have confirms, and messages that will not be delivered again. The next
+  // The deferred frames may have confirms, and messages that will not be delivered again. The next
   // poll() passes them on, because the router may be the caller of this function.
   router_.on_link_expired(link_.node_id());
   must_report_down_ = true;
