@@ -75,16 +75,12 @@ class Comparison {
   }
   void add(const Arguments& current, const Arguments& wanted) {
     if (canonical_arguments(current) == canonical_arguments(wanted)) return;
-    const std::map<std::string, v1::FieldValue> has(current.begin(), current.end());
-    const std::map<std::string, v1::FieldValue> wants(wanted.begin(), wanted.end());
-    for (const auto& [name, value] : wants) {
-      const auto found = has.find(name);
-      const std::string is = found == has.end() ? "" : describe(found->second);
-      if (is != describe(value)) return differs(name.c_str(), is, describe(value));
+    // If several arguments differ, name the same one as RabbitMQ does.
+    for (const std::string_view name : standard_argument_names()) {
+      add_argument(std::string(name), current, wanted);
     }
-    for (const auto& [name, value] : has) {
-      if (!wants.contains(name)) return differs(name.c_str(), describe(value), "");
-    }
+    for (const auto& [name, value] : in_order(wanted)) add_argument(name, current, wanted);
+    for (const auto& [name, value] : in_order(current)) add_argument(name, current, wanted);
     differs("arguments", "the ones it was declared with", "others");
   }
   /// Sets advice to append to the error message.
@@ -97,7 +93,17 @@ class Comparison {
     return value.empty() || value.front() == '\'' ? value : "'" + value + "'";
   }
 
-  /// An empty value means that the argument is not set.
+  void add_argument(const std::string& name, const Arguments& current, const Arguments& wanted) {
+    const auto value_in = [&](const Arguments& arguments) {
+      const auto found = arguments.find(name);
+      return found == arguments.end() ? std::string() : describe(found->second);
+    };
+    const std::string is = value_in(current);
+    const std::string asked = value_in(wanted);
+    if (is != asked) differs(name.c_str(), is, asked);
+  }
+
+  /// Records the difference, unless there is an earlier one. An empty value means "not set".
   void differs(const char* argument, const std::string& current, const std::string& wanted) {
     if (!result_.is_ok()) return;
     const std::string name = quoted_name(argument);

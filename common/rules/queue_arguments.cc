@@ -48,9 +48,9 @@ constexpr const QueueArgument* kArguments[] = {
 };
 
 constexpr const QueueArgument* kStandardArguments[] = {
-    &kDeadLetterExchange, &kDeadLetterRoutingKey, &kExpires,    &kMaxLength,
-    &kMaxLengthBytes,     &kMaxPriority,          &kMessageTtl, &kOverflow,
-    &kQueueType,          &kSingleActiveConsumer, &kMaxAge,
+    &kExpires,        &kMessageTtl,  &kDeadLetterExchange, &kDeadLetterRoutingKey, &kMaxLength,
+    &kMaxLengthBytes, &kMaxPriority, &kOverflow,           &kSingleActiveConsumer, &kQueueType,
+    &kMaxAge,
 };
 
 constexpr const QueueArgument* kOnlyForStreams[] = {&kMaxAge, &kStreamSegmentBytes,
@@ -99,6 +99,12 @@ std::optional<std::int64_t> parse_age(std::string_view text) {
 
 bool is_standard_argument(std::string_view name) {
   return std::ranges::count(kStandardArguments, name, &QueueArgument::name) > 0;
+}
+
+std::vector<std::string_view> standard_argument_names() {
+  std::vector<std::string_view> names;
+  for (const QueueArgument* argument : kStandardArguments) names.push_back(argument->name);
+  return names;
 }
 
 std::vector<std::string_view> queue_argument_names() {

@@ -137,6 +137,9 @@ void copy_supported_arguments(const v1::QueueDefinition& from, v1::QueueDefiniti
 /// Returns true if RabbitMQ validates the argument, and compares it in a redeclare, for every type
 /// of queue. An AMQP application may use any other name for its own purposes.
 bool is_standard_argument(std::string_view name);
+/// Returns the names of those arguments, in the order in which RabbitMQ compares them for a classic
+/// queue.
+std::vector<std::string_view> standard_argument_names();
 /// Returns the names of all queue arguments.
 std::vector<std::string_view> queue_argument_names();
 /// Returns the names of the arguments that can be updated in place.

@@ -66,6 +66,7 @@ def named_cases(suffix):
 CASES = named_cases("") | {f"{case}, long name": steps for case, steps in named_cases(LONG).items()} | {
     "other argument": [queue("ttl", arguments={"x-message-ttl": 6})],
     "missing argument": [queue("ttl")],
+    "missing and extra argument": [queue("ttl", arguments={"x-max-length": 1})],
     "missing text argument": [queue("dlx")],
     "extra argument": [queue("q", arguments={"x-max-length": 1})],
     "extra text argument": [queue("q", arguments={"x-dead-letter-exchange": "e"})],

@@ -54,6 +54,8 @@ def test_refused_methods(connect, channel):
          differs("x-message-ttl", "queue 'ttl'", "'6' but current is '5'")),
         (spec.Queue.Declare(queue="ttl", durable=True),
          differs("x-message-ttl", "queue 'ttl'", "none but current is the value '5' of type 'signedint'")),
+        (spec.Queue.Declare(queue="ttl", durable=True, arguments={"x-max-length": 1}),
+         differs("x-message-ttl", "queue 'ttl'", "none but current is the value '5' of type 'signedint'")),
         (spec.Queue.Declare(queue="q", durable=True, arguments={"x-dead-letter-exchange": ""}),
          differs("x-dead-letter-exchange", "queue 'q'", "the value '' of type 'longstr' but current is none")),
         (spec.Queue.Purge(queue="mine"), LOCKED),
