@@ -39,7 +39,8 @@ constexpr auto kReloadedKeys = std::to_array<std::string_view>({
     "logging.level",
 });
 
-/// Returns true if `key` can be reloaded, within the limits of revert_unsafe_changes().
+/// Returns true if `key` can be reloaded. Some values of such a key still require a restart; see
+/// revert_unsafe_changes().
 bool is_reloaded(std::string_view key) {
   return key.starts_with("replication.") || key == "nodes[].zone" ||
          std::ranges::count(kReloadedKeys, key) > 0;

@@ -129,7 +129,8 @@ SharedBytes bytes_of(zmq::message_t frame) {
 }  // namespace
 
 int io_threads_for(int cores) {
-  // Leave one core to the event loop. It can supply only about four threads with data to encrypt.
+  // Leave one core to the event loop. The maximum is an estimate of the number of threads that one
+  // event loop can keep busy with encryption. It has not been measured.
   constexpr int kMaxIoThreads = 4;
   return std::clamp(cores - 1, 1, kMaxIoThreads);
 }

@@ -76,7 +76,8 @@ class NodeCatalog {
   bool reaches_leader() const { return leads() || (follower_ && follower_->reaches_leader()); }
   /// Returns true if reaches_leader(), or if a connected router may still reach the leader.
   bool leader_may_be_active() const;
-  /// Records a router's CatalogApplied.reported_index.
+  /// Records that a router routes without the catalog leader, with its catalog at `index`. The
+  /// highest index counts. A router reports 0 once the leader is back, which resets it.
   void on_index_reported(CatalogIndex index) {
     reported_index_ = index.value == 0 ? index : std::max(reported_index_, index);
   }

@@ -83,7 +83,8 @@ class LinkCredit {
   };
 
   Host& host_of(std::string_view name);
-  /// Gives `credit` to the first claims of `queue`, as far as it reaches, and wakes them.
+  /// Serves the claims of `queue` in order from `credit`, and wakes them. Stops at the first claim
+  /// that needs more than remains.
   static void distribute(HostQueue& queue, Credit& credit);
   void wake_claims(Session& session);
   void update_demand(Host& host, SizeClass size_class);
