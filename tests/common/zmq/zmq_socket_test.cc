@@ -23,6 +23,13 @@ bool wait_for(ZmqSocket& socket, WireMessage& message) {
   return false;
 }
 
+TEST(ZmqContext, LeavesOneCoreToTheEventLoop) {
+  EXPECT_EQ(io_threads_for(1), 1);
+  EXPECT_EQ(io_threads_for(2), 1);
+  EXPECT_EQ(io_threads_for(4), 3);
+  EXPECT_EQ(io_threads_for(64), 4);
+}
+
 TEST(ZmqSocket, CarriesHeaderAndBodiesBothWays) {
   ZmqContext context;
   ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});

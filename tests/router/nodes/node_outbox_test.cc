@@ -96,6 +96,20 @@ TEST_F(NodeOutboxTest, PreservesTheOrderOfDependentItems) {
                             v1::PeerFrame::kPublishes, v1::PeerFrame::kConsumers}));
 }
 
+// A node serves such a frame ahead of those that wait for the catalog.
+TEST_F(NodeOutboxTest, SendsARecoveryRequestInAFrameOfItsOwn) {
+  v1::QueueRequest recovery;
+  recovery.mutable_report_shards();
+  request();
+  outbox.queue_request(recovery, {});
+  request();
+  request();
+  ASSERT_EQ(flush().size(), 3u);
+  const v1::PeerFrame& frame = node.frames[1].frame;
+  ASSERT_EQ(frame.queue_requests().requests_size(), 1);
+  EXPECT_TRUE(frame.queue_requests().requests(0).has_report_shards());
+}
+
 TEST_F(NodeOutboxTest, SplitsLargeFrames) {
   for (int i = 0; i < 40; ++i) publish(60'000);
   EXPECT_EQ(flush().size(), 3u);
