@@ -260,9 +260,9 @@ Status measure_churn(const BenchmarkOptions& options, Results& results) {
   results.record("mean disk use / mean bound, second half of the run",
                  late_file_bytes / late_bound);
   results.record("seconds above the bound", std::ranges::count_if(run.samples, &Sample::excess));
-  results.record("peak disk use above the GC space guarantee, first half of the run, MiB",
+  results.record("peak disk use above the bound, first half of the run, MiB",
                  peak_excess[0] / kMib);
-  results.record("peak disk use above the GC space guarantee, second half of the run, MiB",
+  results.record("peak disk use above the bound, second half of the run, MiB",
                  peak_excess[1] / kMib);
   results.record("time to reach the bound after the load, s", run.idle_seconds);
   results.record("copied, MiB", run.garbage.copied_bytes() / kMib);
