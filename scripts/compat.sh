@@ -54,10 +54,20 @@ install_oslo() (
   "${apt[@]}" update && "${apt[@]}" download python3-oslo.messaging && dpkg-deb -x python3-oslo.messaging_*.deb ../oslo
 )
 
+# Fills the cache in build/npm, because the tests cannot reach the registry from their network namespace.
+fetch_javascript_clients() {
+  PYTHONPATH=tests/operations/support /usr/bin/python3 -B -c '
+from npm_packages import open_package
+from reconnecting_clients import PACKAGES
+for package in PACKAGES:
+    open_package(*package).close()' >/dev/null
+}
+
 scripts/deps.sh --quiet build slow compat
 build release segue_programs
 suites=$PWD/build/compat
 mkdir -p "$suites"
+fetch_javascript_clients
 [ -d "$suites/amqplib" ] || install_amqplib
 [ -d "$suites/oidc/node_modules/oidc-provider" ] ||
   npm install --silent --ignore-scripts --prefix "$suites/oidc" oidc-provider@8.8.1
