@@ -52,6 +52,9 @@ class Site:
 
     def get(self, queue):
         """Waits for a message, and takes it with AMQP."""
+        if not self.is_segue:
+            # RabbitMQ declares the queue of a SEND asynchronously, even after the receipt for a DISCONNECT.
+            eventually(lambda: self.exists(queue))
         return eventually(lambda: self.channel.get(queue))
 
     def take(self, queue, count):
