@@ -75,7 +75,7 @@ class Comparison {
   }
   void add(const Arguments& current, const Arguments& wanted) {
     if (canonical_arguments(current) == canonical_arguments(wanted)) return;
-    // If several arguments differ, name the same one as RabbitMQ does.
+    // If several arguments differ, name the one that RabbitMQ names for a classic queue.
     for (const std::string_view name : standard_argument_names()) {
       add_argument(std::string(name), current, wanted);
     }
