@@ -29,7 +29,8 @@ inline constexpr std::string_view kDelayedExchangeType = "x-delayed-message";
 inline constexpr std::string_view kDelayedTypeArgument = "x-delayed-type";
 inline constexpr std::string_view kDelayHeader = "x-delay";
 
-/// Returns the milliseconds for which a delayed exchange keeps the message, or 0.
+/// Returns the delay in milliseconds that the message's x-delay header requests from a delayed
+/// exchange. Returns 0 if the header is missing or invalid.
 std::int64_t exchange_delay_ms(const v1::Properties& properties);
 
 /// The parameters of ExchangeRouter::bind(). The referenced data is valid only during that call.

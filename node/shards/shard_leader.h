@@ -15,7 +15,8 @@
 
 namespace segue::node {
 
-// Replies that are deferred until a command commits.
+// The three kinds of reply that a shard's leader sends to a router only after the command that they
+// answer has committed.
 struct DeferredConfirm {
   PeerId peer;
   std::uint64_t batch_id = 0;

@@ -47,8 +47,8 @@ class GetPath {
   const std::unordered_map<SessionId, GetDeliveries>& all() const { return deliveries_; }
   /// Returns null if the session has used no Get.
   const GetDeliveries* find(SessionId session) const;
-  /// Looks up a delivery that a node has reported as timed out, by the node's `number` for it.
-  /// Returns its session and the client's delivery tag, which is 0 if the client has settled it.
+  /// Finds the delivery that a node reports as timed out. `number` is the node's delivery number.
+  /// Returns the session and the client's delivery tag. The tag is 0 if the client has settled it.
   /// Returns nullopt if the subscription is unknown, or its session is not notified of timeouts.
   std::optional<std::pair<SessionId, std::uint64_t>> timed_delivery(ConsumerId subscription,
                                                                     std::uint64_t number) const;

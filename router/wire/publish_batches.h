@@ -42,7 +42,8 @@ class PublishBatches {
     if (open_bytes_ > 0) close_batch();
     if (stalled()) send_waiting();
   }
-  /// Pauses or resumes sending. While paused, batches wait as if there were no credit.
+  /// Pauses or resumes sending. During a pause, batches stay in this object, as they do while the
+  /// session's publish window is full.
   void set_paused(bool paused) { paused_ = paused; }
   /// Keeps the shards from treating the sequence numbers from `seq` on as settled, so that those
   /// messages can be resent in another session even if they were rejected in this one.

@@ -92,9 +92,10 @@ class CreditClaim {
   bool may_demand() const;
   bool may_continue() const { return standing_room() > 0 || may_demand(); }
   bool head_has_changed() const;
-  /// Moves the claim from State::kInSessionQueue to State::kWoken.
+  /// Takes the claim out of its session's wait queue, so that it may try to send again.
   void give_turn();
-  /// Moves the claim from State::kInHostQueue to State::kAllowed, with the bytes that it wants.
+  /// Takes the claim out of its virtual host's wait queue, and reserves the bytes that it was
+  /// waiting for. They come from the router's grant with the number `grant`.
   void allow(std::uint64_t grant);
 
   const std::shared_ptr<LinkCredit> link_;

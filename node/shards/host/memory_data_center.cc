@@ -310,7 +310,8 @@ Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
 
 Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
   Shard& shard = parts_->recovering(record.shard);
-  // The shard became replicated at its first record with an EntryHeader.
+  // Only the records of a replicated shard start with an EntryHeader. A shard that was converted to
+  // replication can have older records without one, so choose the log for each record.
   ShardLog& log = EntryHeader::read(record.command.view()) ? shard.replica : shard.log();
   SEGUE_RETURN_IF_ERROR(log.replay(record));
   parts_->open().producers.on_replayed();

@@ -23,7 +23,8 @@ void Deliveries::add(DeliveredBatch batch) {
 }
 
 const Message& Deliveries::convert(std::string_view header) {
-  // A header can contain thousands of user properties.
+  // Charge the conversion by size. Otherwise headers with thousands of user properties could delay
+  // other connections.
   constexpr std::size_t kWorkPerHeaderByte = 4;
   context_.spend(kWorkPerHeaderByte * header.size());
   return context_.services.deliveries.convert(header);

@@ -48,7 +48,8 @@ class SessionRecord {
   void write();
   TimePoint next_timer() const { return is_busy() ? TimePoint::max() : due_at_; }
 
-  /// Returns true if the output must wait until the record is durable.
+  /// Returns true from require_save() until that change is durable. Meanwhile, the connection's
+  /// outgoing packets and its publishes wait in the router.
   bool defers_output() const { return required_ > saved_; }
   /// Returns true if the connection must stop reading packets. Further changes would require
   /// another write, and so defer the output again.
