@@ -25,6 +25,8 @@ constexpr std::chrono::seconds kEtcdStartTime{15};
 constexpr std::chrono::seconds kEtcdChangeTime{30};
 // Gives the other members time to answer, if all containers start together.
 constexpr std::chrono::seconds kEtcdFoundingDelay{10};
+// A member that has just restarted looks like a new one until it has replayed its log.
+constexpr std::chrono::seconds kEtcdReplayTime{2};
 
 struct EtcdMember {
   std::string id;
@@ -324,13 +326,17 @@ Result<std::string> join_etcd(Console& console, const std::string& name,
   EtcdMembership membership(console, options);
   bool has_run = false;
   const TimePoint founding_time = SystemClock().now() + kEtcdFoundingDelay;
+  TimePoint founder_since = TimePoint::max();
   for (; !console.stop_requested(); console.wait_readable(-1, kEtcdRetryMs)) {
     const Listing listing = find_listing(options);
-    if (listing == Listing::kAsFounder || (has_data && listing == Listing::kNoAnswer))
-      return std::string();
+    const TimePoint now = SystemClock().now();
+    founder_since =
+        listing == Listing::kAsFounder ? std::min(founder_since, now) : TimePoint::max();
+    const bool is_founder = founder_since <= now - kEtcdReplayTime;
+    if (is_founder || (has_data && listing == Listing::kNoAnswer)) return std::string();
     has_run |= listing == Listing::kAsLost;
-    if (!has_run && SystemClock().now() >= founding_time) return std::string();
-    if (listing == Listing::kNoAnswer) continue;
+    if (!has_run && now >= founding_time) return std::string();
+    if (listing != Listing::kAsLost) continue;
     const Result<std::vector<EtcdMember>> joined = membership.make_place(/*is_used=*/false);
     if (joined) return join_settings(membership.initial_cluster(*joined));
     if (has_data) return std::string();  // the quorum may need this member

@@ -1,11 +1,17 @@
 """An etcd of three members, which run the container image's script with loopback addresses and free ports."""
 
+import http.server
+import itertools
 import json
 import os
 import random
+import select
 import shutil
 import signal
+import socket
+import ssl
 import subprocess
+import threading
 
 import pytest
 
@@ -101,6 +107,34 @@ def test_a_member_without_data_rejoins_and_never_founds_a_second_etcd(members):
     members.wipe(*NAMES)
     members.start(*NAMES)
     members.wait_for_value("")
+
+
+def test_a_member_that_still_replays_its_log_is_not_taken_for_a_new_etcd(tmp_path):
+    members = Members(tmp_path)
+    added = [{"name": name, "peerURLs": [members.url(name, 2380)]} for name in NAMES]
+    started = [member | {"clientURLs": [members.url(member["name"])]} for member in added]
+    answers = itertools.chain([added], itertools.repeat(started))
+
+    class ReplayingMember(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(json.dumps(next(answers)).encode())
+
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(members.files["certificate_file"], members.files["key_file"])
+    peer_address, client_address = ((members.hosts["e1"], members.ports[port]) for port in (2380, 2379))
+    with http.server.HTTPServer(peer_address, ReplayingMember) as peer, socket.create_server(client_address) as clients:
+        peer.socket = tls.wrap_socket(peer.socket, server_side=True)
+        threading.Thread(target=peer.serve_forever, daemon=True).start()
+        members.start("e3")
+        try:
+            # Only a member that asks to rejoin connects to the client port.
+            eventually(lambda: select.select([clients], [], [], 0)[0] or (tmp_path / "e3/data").exists())
+            assert not (tmp_path / "e3/data").exists()
+        finally:
+            members.kill("e3")
+            peer.shutdown()
 
 
 def test_a_member_that_cannot_reach_the_others_at_first_rejoins_later(members):
