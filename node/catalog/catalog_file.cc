@@ -10,6 +10,9 @@ namespace {
 // How long changes are collected before they are written to catalog.db in one transaction. Each
 // transaction costs an fsync, which competes with the WAL for the disk.
 constexpr Duration kCatalogBatchDelay = std::chrono::milliseconds(200);
+// A batch of this size is written without that delay. After a crash, a node needs memory for two
+// further copies of each entry that the file lacks.
+constexpr std::size_t kCatalogBatchBytes = 512 << 10;
 constexpr Duration kCatalogRetryDelay = std::chrono::seconds(1);
 // The maximum number of unwritten changes kept in memory. Beyond this, they are discarded and
 // catalog.db is rewritten from a full snapshot.
@@ -29,6 +32,8 @@ void CatalogFile::add(const v1::CatalogEntry& entry) {
     if (change.has_node_set()) not_before_ = now_;
   }
   waiting_.push_back(entry);
+  batch_bytes_ += entry.ByteSizeLong();
+  if (batch_bytes_ >= kCatalogBatchBytes) skip_batch_delay();
   waiting_changes_ += static_cast<std::size_t>(entry.changes_size());
   if (waiting_changes_ > kMaxWaitingChanges) replace();
 }
@@ -57,6 +62,7 @@ void CatalogFile::write() {
   if (replaces) work->snapshot = state_.snapshot();
   work->entries = std::exchange(waiting_, {});
   waiting_changes_ = 0;
+  batch_bytes_ = 0;
   writing_ = true;
   disk_.run_in_background(
       [&disk = disk_, catalog_id = state_.position().catalog_id, db = db_, work, replaces, index] {

@@ -49,6 +49,7 @@ class CatalogFile {
   Durable durable_;
   std::vector<v1::CatalogEntry> waiting_;
   std::size_t waiting_changes_ = 0;
+  std::size_t batch_bytes_ = 0;  // of the entries added since the last write began
   bool replace_ = false;
   bool writing_ = false;
   TimePoint now_{};

@@ -65,6 +65,23 @@ TEST_F(CatalogFileTest, WritesImmediatelyOnRequest) {
   EXPECT_EQ(durable_, CatalogIndex(1));
 }
 
+TEST_F(CatalogFileTest, WritesALargeBatchImmediately) {
+  v1::CatalogEntry entry;
+  entry.set_index(1);
+  v1::QueueDefinition& queue = *entry.add_changes()->mutable_queue_created();
+  queue.set_id(1);
+  queue.set_name("large");
+  (*queue.mutable_arguments())["note"].set_string_value(std::string(1 << 20, 'x'));
+  state_.apply(entry);
+  file_.add(entry);
+  run_iteration(milliseconds(0));
+  EXPECT_EQ(durable_, CatalogIndex(1));
+
+  add_queue();
+  run_iteration(milliseconds(0));
+  EXPECT_EQ(durable_, CatalogIndex(1)) << "the next batch is small again";
+}
+
 TEST_F(CatalogFileTest, WritesMembershipChangesImmediately) {
   v1::CatalogEntry entry;
   entry.set_index(1);
