@@ -155,6 +155,8 @@ def test_traffic_continues_while_the_leader_is_down(make_cluster, nodes, down, f
     publisher = open_channel(cluster, "r2")
     queue = queue_on(cluster, publisher, "n2")
     declare_and_bind(publisher, queue)
+    # The probe is updated only every 50 ms, so it may still report the router's start.
+    eventually(lambda: request(cluster, "r2", "/readyz")[0] == 200)
     for name in down:
         getattr(cluster, failure)(name)
     wait_for(cluster, "segue_router_node_up", 0, "r2", node="n1")
