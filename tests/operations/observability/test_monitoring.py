@@ -81,7 +81,8 @@ def test_answers_follow_the_permissions(make_cluster):
 def test_a_paused_router_delays_no_list_for_long(make_cluster):
     cluster = make_cluster(routers=2)
     clients = [Connection(cluster.address(router, "amqp")) for router in ("r1", "r2")]
-    assert {one["node"] for one in cluster.get("connections")} == {"r1", "r2"}
+    # A router learns of one that has just started only from the next state that a node reports.
+    eventually(lambda: {one["node"] for one in cluster.get("connections")} == {"r1", "r2"})
     cluster.pause("r2")
     assert {one["node"] for one in cluster.get("connections")} == {"r1"}
     overview = cluster.get("overview")
