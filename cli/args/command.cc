@@ -53,7 +53,7 @@ constexpr std::pair<std::string_view, std::string_view> kRabbitmqctlCommands[] =
     {"list_connections", "connection list"},
     {"list_consumers", "consumer list"},
     {"list_exchanges", "exchange list"},
-    {"list_permissions", "permission list"},
+    {"list_permissions", "user list"},
     {"list_policies", "policy list"},
     {"list_queues", "queue list"},
     {"list_users", "user list"},

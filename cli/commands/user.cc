@@ -458,15 +458,6 @@ constexpr const char* kAboutUsers =
     "(--user, --password-file) and is limited by its permissions. Administrators have full access, "
     "and only they can manage users. Passwords are stored as hashes.\n";
 
-/// Returns the entry for "user list" or its alias "permission list".
-CommandEntry user_list_command(std::string path) {
-  return {std::move(path), "list users and their permissions",
-          "Prints one row of permission patterns per user and virtual host.\n\n"
-          "Example:\n"
-          "  segue user list --json\n",
-          make_command<UserList>};
-}
-
 }  // namespace
 
 std::vector<CommandEntry> user_commands() {
@@ -480,7 +471,11 @@ std::vector<CommandEntry> user_commands() {
            "  segue user create admin --administrator\n"
            "  segue user create shop --set-password shop.txt\n",
        make_command<UserCreate>},
-      user_list_command("user list"),
+      {"user list", "list users and their permissions",
+       "Prints one row of permission patterns per user and virtual host.\n\n"
+       "Example:\n"
+       "  segue user list --json\n",
+       make_command<UserList>},
       {"user change", "change a user's password, roles or limits",
        "The user's existing connections stay open. Every user may change their own password.\n\n"
        "Examples:\n"
@@ -511,7 +506,6 @@ std::vector<CommandEntry> user_commands() {
        "  segue permission set ann --vhost test --configure . --write . --read .\n"
        "  segue permission set shop --exchange amq.topic --write '^shop\\.' --read .\n",
        make_command<PermissionSet>},
-      user_list_command("permission list"),
       {"permission delete", "revoke a user's access to a virtual host",
        "Closes the user's connections to the virtual host immediately.\n\n"
        "Example:\n"
