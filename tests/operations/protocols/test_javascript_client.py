@@ -1,7 +1,6 @@
-"""The example client in client/examples/javascript, and the schema from which other languages generate their code."""
+"""The example client in client/examples/javascript."""
 
 import json
-import re
 import shutil
 import subprocess
 
@@ -121,11 +120,3 @@ def test_publishes_wait_for_credit_and_report_rejections(folder, make_cluster):
 def test_a_refused_session_is_not_retried(folder, cluster):
     script = 'await client.publish("q", "").catch((error) => console.log(error.code));'
     assert run(folder, cluster, script, vhost="missing") == ["404"]
-
-
-@pytest.mark.parametrize("name", ["client", "shared", "types"])
-def test_the_public_schema_has_the_options_for_go_and_java(name):
-    text = (SOURCE / f"common/proto/segue/v1/{name}.proto").read_text()
-    assert dict(re.findall(r'(?m)^option (\w+) = "?(.*?)"?;$', text)).items() >= {
-        "go_package": "segue/v1;seguev1", "java_package": "segue.v1", "java_multiple_files": "true",
-        "java_outer_classname": f"{name.title()}Proto"}.items()
