@@ -20,7 +20,7 @@ usage: ./dev bench BENCHMARK [OPTION...] [--save]
   mqtt, mqtt-tls      the memory of idle MQTT devices
   instructions        compare the instructions per message with those of another build
 
---save updates the benchmark's section of tests/bench/RESULTS.md; `instructions` has none.
+--save updates the benchmark's section of docs/reference/performance.md; `instructions` has none.
 Run `./dev bench BENCHMARK --help` for the other options. See also tests/bench/README.md.
 END
 }
@@ -62,7 +62,8 @@ esac
 if [[ " $* " =~ \ (-h|--help)\  ]]; then exec "${driver[@]}" --help; fi
 
 commit=$(git rev-parse --short HEAD)
-if [ -n "$(git status --porcelain -- . ':!tests/bench/'{RESULTS.md,results.json,'*.svg'})" ]; then
+saved=(tests/bench/results.json docs/reference/performance.md 'docs/images/*.svg')
+if [ -n "$(git status --porcelain -- . "${saved[@]/#/:!}")" ]; then
   commit+=' with uncommitted changes'
 fi
 origin="Commit $commit, $(date -u +%F): \`./dev bench ${arguments[*]}\`"

@@ -12,7 +12,7 @@ SOURCE = Path(__file__).resolve().parents[1]
 PATTERNS = ["README.md", "CHANGELOG.md", "SECURITY.md", "docs/**/*.*", "client/README.md", "client/python/README.md",
             "client/examples/javascript/*.js", "client/examples/javascript/package.json",
             "client/examples/javascript/README.md", "client/python/examples/*.py",
-            "common/proto/segue/v1/*.proto", "router/api/openapi.yaml", "tests/bench/*.md", "tests/bench/*.svg",
+            "common/proto/segue/v1/*.proto", "router/api/openapi.yaml",
             "deploy/cluster.example.yaml", "deploy/monitoring/alerts.yaml", "deploy/monitoring/dashboard.json",
             "deploy/monitoring/prometheus.yaml", "deploy/compose*.yaml", "deploy/config/*.yaml"]
 FILES = {path for pattern in PATTERNS for path in SOURCE.glob(pattern)}

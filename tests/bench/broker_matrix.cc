@@ -36,15 +36,13 @@ constexpr Benchmark kBenchmarks[] = {
     {"scaling", measure_scaling, 0,
      "A new cluster with the default settings, in which each node and router is limited to the "
      "same CPU quota.\nFor each node, 8 queues with random names have a producer and a consumer of "
-     "1 KiB messages, for {1} s.\nAll clients get the same list of routers. Requires root. See "
-     "[the plot](scaling.svg) and [what this does not show](README.md#scaling)."},
+     "1 KiB messages, for {1} s.\nAll clients get the same list of routers. Requires root."},
     {"sizing", measure_sizing, 0,
      "CPU time to publish, deliver and acknowledge a message over TCP.\nThen the cost of links and "
      "catalog changes in clusters with 1,024 shards."},
     {"churn", measure_churn, 200'000,
      "Disk use during {2} min at full load, while a consumer holds {0} messages and acknowledges "
-     "them in random order.\nThe bound is twice the live bytes plus 4 MiB. See [the "
-     "plot](churn.svg)."},
+     "them in random order.\nThe bound is twice the live bytes plus 4 MiB."},
 };
 
 std::string describe(const Benchmark& benchmark, const BenchmarkOptions& options) {

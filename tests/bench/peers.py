@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Compares Segue with RabbitMQ, and prints JSON for report.py. tests/bench/README.md describes the method."""
+"""Compares Segue with RabbitMQ, and prints JSON for report.py. docs/reference/performance.md has the method."""
 
 import argparse
 import contextlib
@@ -56,7 +56,7 @@ WORKLOADS = {
 # The other modes imitate AMQP applications.
 NATIVE_MODES = ("both", "publish", "consume")
 
-# The default workloads and brokers of each section of RESULTS.md.
+# The default workloads and brokers of each section of docs/reference/performance.md.
 COMPARISONS = {
     "rabbitmq": ("headline,work-queue,confirm-each-1,rpc-1,rpc-own-queue,broadcast-20,broadcast-20-large,large,"
                  "prefetch-1", "single-native,single,classic,replicated-native,replicated,classic3,quorum3"),
@@ -123,7 +123,7 @@ BROKERS = {
 def describe(seconds, version):
     against = f", against RabbitMQ {version}" if version else ""
     return (f"Messages per second in runs of {seconds:g} s{against}. Messages are 1 KiB unless stated, and clients use "
-            "AMQP 0-9-1 unless the column says native. The brokers' [guarantees differ](README.md#comparisons).")
+            "AMQP 0-9-1 unless the column says native. The brokers' [guarantees differ](#comparisons).")
 
 
 def measure(options, broker, server, workload):

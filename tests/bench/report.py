@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""Prints the results of a benchmark as Markdown, and updates results.json and RESULTS.md with --save.
+"""Prints the results of a benchmark as Markdown, and updates results.json and the page of figures with --save.
 
 Each line of the standard input is one section, as a JSON object with these keys:
 
     name         the benchmark's name, which becomes the heading
     description  Markdown text
     rows         {metric: {column: [the value of each round, or null if the round failed]}}
-    plot         optionally an SVG image, which is saved as NAME.svg
+    plot         optionally an SVG image, which is saved as docs/images/NAME.svg
 """
 
 import argparse
@@ -19,13 +19,8 @@ import textwrap
 from pathlib import Path
 
 FOLDER = Path(__file__).resolve().parent
-INTRODUCTION = """# Benchmark results
-
-`./dev bench NAME --save` generates the section NAME of this page and of [results.json](results.json), which has every
-round. Do not edit either file. [README.md](README.md) explains the method.
-
-Each cell has the median, and in parentheses the lowest and the highest round. Brokers and clients share one machine,
-whose speed varies, so compare only figures of the same section."""
+DOCS = FOLDER.parents[1] / "docs"
+PAGE = DOCS / "reference/performance.md"
 
 
 def number(value):
@@ -51,9 +46,15 @@ def section_markdown(name, section):
                         "\n".join(f"| {' | '.join(line)} |" for line in table)])
 
 
-def page(sections):
-    """Returns the text of RESULTS.md for the contents of results.json."""
-    return "\n\n".join([INTRODUCTION, *(section_markdown(*each) for each in sections.items())]) + "\n"
+def page(text, sections):
+    """Returns the page `text` with its generated blocks replaced by `sections`. Appends the blocks that it lacks."""
+    for name, section in sections.items():
+        begin, end = f"<!-- begin generated {name} -->\n", f"<!-- end generated {name} -->\n"
+        if begin not in text:
+            text += f"\n{begin}{end}"
+        start = text.index(begin) + len(begin)
+        text = f"{text[:start]}{section_markdown(name, section)}\n\n{text[text.index(end, start):]}"
+    return text
 
 
 def load():
@@ -64,7 +65,7 @@ def save(sections):
     # Keep the rounds of one metric on one line.
     text = re.sub(r"\[\n[^]]*\]", lambda rounds: json.dumps(json.loads(rounds[0])), json.dumps(sections, indent=1))
     (FOLDER / "results.json").write_text(text + "\n")
-    (FOLDER / "RESULTS.md").write_text(page(sections))
+    PAGE.write_text(page(PAGE.read_text(), sections))
 
 
 def machine():
@@ -85,7 +86,7 @@ def main():
         if options.save:
             save(load() | {name: section})
             if plot:
-                (FOLDER / f"{name}.svg").write_text(plot)
+                (DOCS / f"images/{name}.svg").write_text(plot)
 
 
 if __name__ == "__main__":
