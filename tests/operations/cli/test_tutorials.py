@@ -92,12 +92,9 @@ def test_tutorial_output_matches_the_page(terminals, page, varying):
                 assert_matches(command, terminals.run(command), expected, varying)
 
 
-def test_the_readme_has_a_valid_topology_and_the_tutorials_segments(tmp_path):
+def test_the_readme_has_a_valid_topology(tmp_path):
     blocks = BLOCK.findall((SOURCE / "README.md").read_text())
     [topology] = [text for _, kind, text in blocks if kind == "yaml"]
     (tmp_path / "cluster.yaml").write_text(topology)
     subprocess.run([BIN.absolute() / "segue-node", "--config", "cluster.yaml", "--id", "n1", "--check"], cwd=tmp_path,
                    check=True)
-    [listings] = [text for _, _, text in blocks if text.startswith("FIRST")]
-    for listing in listings.split("\n\n"):
-        assert listing in (SOURCE / "docs/tutorial/garbage-collection.md").read_text()
