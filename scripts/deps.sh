@@ -44,6 +44,9 @@ groups[build]="g++ cmake ninja-build ccache pkg-config protobuf-compiler libprot
   libgtest-dev libgmock-dev librapidcheck-dev"
 groups[style]="git $clang_format shellcheck python3"
 groups[clang]='clang lld libclang-rt-dev llvm clang-tidy'
+groups[lint]='git clang-tidy flake8 mypy'
+# npm fetches ESLint and the JavaScript clients. Debian's package would conflict with another build of Node.js.
+command -v npm >/dev/null || groups[lint]+=' npm'
 
 # The default tests.
 groups[test]="${groups[style]} python3-pytest make procps curl zsh"
@@ -63,8 +66,7 @@ groups[slow]="${groups[test]} $browser python3-selenium prometheus nftables spin
 groups[slow]+=' python3-eventlet' # the Python client must refuse it
 # The hosts in which the Python client's recipes run.
 groups[slow]+=' gunicorn uvicorn python3-fastapi python3-flask python3-gevent'
-# npm fetches the JavaScript clients. Debian's package would conflict with another build of Node.js.
-command -v npm >/dev/null || groups[slow]+=' npm'
+groups[slow]+=" ${groups[lint]}"
 
 groups[demo]='python3-zmq python3-protobuf'
 groups[etcd]=etcd-server

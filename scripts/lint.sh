@@ -7,21 +7,25 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'END'
-Usage: ./dev lint [--style-only] [FILE...]
+Usage: ./dev lint [--style-only | --whole-tree | FILE...]
 
 Checks formatting (clang-format), include layering, conditional operators, links and shell scripts
-(shellcheck). Unless --style-only is given, also runs clang-tidy on each FILE, or on every .cc file
-outside tests/.
+(shellcheck). Then runs clang-tidy, flake8, mypy and ESLint on each FILE, or on every source file that
+is not exempt. scripts/linters/exempt.txt lists the exempt files. .ci/run runs the same checks.
+
+Options:
+  --style-only  do not run clang-tidy, flake8, mypy or ESLint
+  --whole-tree  run clang-tidy instead on the .cc files outside tests/, exempt or not, as ./dev soak does
 END
 }
 
 # Files that cannot share a translation unit with the rest of their folder.
 standalone='/examples/|^tests/bench/[^/]*$|_avx2|/borrowed_socket'
-style_only=false
+mode=
 files=()
 for word in "$@"; do
   case $word in
-    --style-only) style_only=true ;;
+    --style-only | --whole-tree) mode=$word ;;
     -h | --help)
       usage
       exit 0
@@ -30,6 +34,7 @@ for word in "$@"; do
     *) files+=("$word") ;;
   esac
 done
+[[ -z $mode || ${#files[@]} -eq 0 ]] || usage_error "lint: $mode takes no files"
 for file in "${files[@]}"; do
   [ -f "$file" ] || usage_error "lint: no such file: '$file'"
 done
@@ -48,19 +53,21 @@ scripts/check_layers.sh || failed=1
 cpp_files | xargs -0 -r scripts/check_statements.py || failed=1
 scripts/check_links.py || failed=1
 
-if ! $style_only; then
+if [ -z "$mode" ]; then
+  scripts/deps.sh --quiet build lint
+  build release segue_proto
+  scripts/lint_new_files.py "${files[@]}" || failed=1
+elif [ "$mode" = --whole-tree ]; then
   scripts/deps.sh --quiet build clang
   build release segue_proto
-  if [ ${#files[@]} -eq 0 ]; then
-    # Check each folder as one translation unit, so that library headers are parsed only once. Clang's
-    # static analyzer follows included .cc files only if the file name contains "UnifiedSource".
-    for folder in storage node common router server client cli tests/bench/matrix; do
-      files+=("build/release/UnifiedSource-${folder##*/}.cc")
-      git ls-files -- "$folder/*.cc" | grep -Ev "$standalone" |
-        sed 's|.*|#include "&"  // NOLINT(bugprone-suspicious-include)|' >"${files[-1]}"
-    done
-    mapfile -t -O ${#files[@]} files < <(git ls-files -- '*.cc' | grep -E "$standalone" | grep -v _test)
-  fi
+  # Check each folder as one translation unit, so that library headers are parsed only once. Clang's
+  # static analyzer follows included .cc files only if the file name contains "UnifiedSource".
+  for folder in storage node common router server client cli tests/bench/matrix; do
+    files+=("build/release/UnifiedSource-${folder##*/}.cc")
+    git ls-files -- "$folder/*.cc" | grep -Ev "$standalone" |
+      sed 's|.*|#include "&"  // NOLINT(bugprone-suspicious-include)|' >"${files[-1]}"
+  done
+  mapfile -t -O ${#files[@]} files < <(git ls-files -- '*.cc' | grep -E "$standalone" | grep -v _test)
   say "clang-tidy over ${#files[@]} files"
   printf '%s\0' "${files[@]}" |
     xargs -0 -P "$jobs" -I{} clang-tidy --quiet {} -- -std=c++20 -I. -I{common,storage,client}/include \

@@ -15,6 +15,7 @@ Default phases:
   release     run the tests that are not marked as slow, in the release build
 
 Additional phases of .ci/run, which needs root:
+  lint        run clang-tidy, flake8, mypy and ESLint on the files that were added after the first release
   model       check the Spin models of replication within small bounds
   slow        run the tests that are marked as slow, among them all that need root, a browser, npm or Prometheus
   asan-smoke  run selected tests under AddressSanitizer and UndefinedBehaviorSanitizer, among them the tests of
@@ -39,7 +40,7 @@ Phases of ./dev soak:
   fuzz        run each fuzz target for longer, in an optimized build
   tsan        run the multi-threaded and multi-process tests under ThreadSanitizer
   separate    compile each file separately, including the benchmarks, to find missing includes
-  tidy        run clang-tidy
+  tidy        run clang-tidy on all sources outside tests/
   package     install the Debian package in a container that runs systemd
   cluster     set up, change, convert and restore a cluster of such containers, as the guides describe
   artifacts   build a release, and install and run each of its files on a fresh Debian; needs Debian 12
@@ -161,9 +162,10 @@ run_fuzzers() {
 }
 
 phase_style() { step style scripts/lint.sh --style-only && step patches scripts/planted_bugs.sh --check; }
+phase_lint() { step 'build protobuf' build release segue_proto && step lint scripts/lint_new_files.py; }
 phase_model() { step model scripts/check_model.sh; }
 phase_model-soak() { step model-soak scripts/check_model.sh --soak; }
-phase_tidy() { step clang-tidy scripts/lint.sh; }
+phase_tidy() { step clang-tidy scripts/lint.sh --whole-tree; }
 phase_artifacts() { step 'build artifacts' scripts/release.sh && step artifacts tests/deploy/release-test.sh; }
 phase_compose-ha() { step compose-ha tests/deploy/compose-ha-test.sh; }
 phase_kubernetes() { step kubernetes tests/deploy/kubernetes-test.sh; }
@@ -335,6 +337,7 @@ groups=(build test)
 for phase in "${phases[@]}"; do
   case $phase in
     style | release) ;;
+    lint) groups+=(lint) ;;
     asan* | fuzz* | separate) groups+=(slow clang) ;;
     *) groups+=(slow) ;;
   esac
