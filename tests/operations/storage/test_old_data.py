@@ -1,7 +1,10 @@
 """Data directories and backups of commit ec17856e or later must open, and older formats must be left alone.
 
-write_old_data.py wrote each archive with the programs of its version. An archive has the directories of two killed
+write_old_data.py wrote each archive with the programs of its version. An archive has the directories of killed
 nodes, with messages in segments and in the WAL, backups of them, and their exported definitions.
+
+All archives have data version 7. Those of 3c5a916f have backup version 2 and MQTT's state, and the others have backup
+version 1. An archive whose name ends in "replicated" has three replicas of each shard, and the records of etcd.
 """
 
 import contextlib
@@ -13,7 +16,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster import TIMEOUT
+from cluster import TIMEOUT, eventually, fetch
+from cluster_helpers import outcome
+from mqtt_client import PUBCOMP, PUBREL, V3, V5, Client
 
 pytestmark = pytest.mark.slow
 
@@ -22,13 +27,17 @@ VERSIONS = sorted(path.name[len("data_of_"):-len(".tar.xz")] for path in Path(__
 
 def unpack(make_cluster, version, source="data"):
     """Returns a stopped cluster with the archive's data directories, or else restored from the backup `source`."""
-    cluster = make_cluster(start=False, settings={"shards": 4})
+    cluster = make_cluster(start=False, settings={"shards": 4}, mqtt=True,
+                           **{"nodes": 3, "replicas": 3} if version.endswith("replicated") else {})
     cluster.login = ("ann", "secret-password")
     with tarfile.open(Path(__file__).with_name(f"data_of_{version}.tar.xz")) as archive:
         archive.extractall(cluster.directory)
     if source != "data":
         (cluster.directory / "data").rename(cluster.directory / "unused")
         cluster.segue("restore", cluster.directory / source, cluster.directory / "data")
+    elif cluster.etcd:
+        for record in json.loads((cluster.directory / "etcd.json").read_text()):
+            assert fetch(cluster.etcd.url.removeprefix("http://"), "POST", "/v3/kv/put", record).status == 200
     return cluster
 
 
@@ -57,6 +66,36 @@ def in_current_format(definitions):
     return definitions
 
 
+def check_mqtt(old, packet_ids):
+    def resume(client_id, version=V5):
+        client = Client(old.address(listener="mqtt"), client_id, version, user="ann", password="secret-password",
+                        clean_start=False, session_expiry=3600)
+        assert client.connack.session_present, client_id
+        return client
+
+    with resume("sender") as sender, resume("receiver") as receiver:
+        # Repeating the unreleased publish must not deliver its message twice.
+        assert sender.publish("once", "unreleased", qos=2, packet_id=packet_ids["unreleased"], dup=True).reason == 0
+        receiver.receive(PUBREL, packet_ids["released"])
+        receiver.send_ack(PUBCOMP, packet_ids["released"])
+        messages = receiver.drain()
+        assert [(message.payload, message.qos) for message in messages] == [(b"unanswered", 2), (b"unreleased", 2)]
+        assert (messages[0].packet_id, messages[0].dup) == (packet_ids["unanswered"], True)
+
+        # Only the WAL has the removal of data/1.
+        sender.subscribe("data/#", qos=1)
+        assert sorted((message.topic, message.payload, message.retain) for message in sender.drain()) == [
+            ("data/2", b"m2", True), ("data/3", b"m3", True)]
+        sender.publish("data/4", "new", qos=1)
+    for name, version in (("v3", V3), ("v5", V5), ("worker", V5)):
+        with resume(name, version) as client:
+            messages = client.messages(5) + client.drain()
+        assert [(message.topic, message.payload) for message in messages] == [
+            ("data/1", b"m1"), ("data/2", b"m2"), ("data/3", b"m3"), ("data/1", b""), ("data/4", b"new")], name
+        assert messages[0].retain == (name == "v5")
+        assert version == V3 or messages[0].properties == {"subscription_ids": [7], "user_properties": [("unit", "K")]}
+
+
 @pytest.mark.parametrize("restart", [False, True])
 @pytest.mark.parametrize("source", ["data", "online"])
 @pytest.mark.parametrize("version", VERSIONS)
@@ -66,9 +105,15 @@ def test_old_data_opens(make_cluster, version, source, restart):
     old.segue("check", old.directory / "data")
     old.segue("check", "--repair", old.directory / "data")
     assert contents(old.directory / "data") == before
-    old.start_all()
+    if old.etcd and source != "data":  # A restored cluster serves no shard until etcd has its records again.
+        old.start_all(wait=False)
+        eventually(lambda: "cluster recover" in outcome(old, "status")[1])
+        old.segue("cluster", "recover")
+        old.wait_until_in_sync()
+    else:
+        old.start_all()
     if restart:  # reads the files that this version writes in their place
-        for name in ("r1", "n2", "n1"):
+        for name in reversed(list(old.processes)):
             assert old.stop(name) == 0
         old.start_all()
     expected = in_current_format(json.loads((old.directory / "definitions.json").read_text()))
@@ -76,6 +121,9 @@ def test_old_data_opens(make_cluster, version, source, restart):
     assert old.get("permissions/shop/ann")["write"] == "^c"
     # The history is older than a query can reach, so check only that the nodes can read it.
     assert "history_discarded" not in old.log("n1") + old.log("n2")
+    if old.etcd and restart:  # A failover needs both the other replicas' data and the records in etcd.
+        old.kill(leader := old.shards()[0]["node"])
+        old.wait_for_shards(lambda shard: shard["available"] and leader not in shard["in_sync"])
 
     def consume(queue, *options):
         return " ".join(old.segue("consume", queue, "--until-empty", *options).split())
@@ -94,6 +142,8 @@ def test_old_data_opens(make_cluster, version, source, restart):
     assert [(letter["payload"], letter["properties"]["headers"]["x-first-death-queue"]) for letter in dead] == [
         (body, "short") for body in "123"]
     assert old.get("queues/%2F/later")["messages_delayed"] == 3
+    if (old.directory / "mqtt.json").exists():
+        check_mqtt(old, json.loads((old.directory / "mqtt.json").read_text()))
 
 
 @pytest.mark.parametrize("version", VERSIONS)

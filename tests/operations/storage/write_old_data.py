@@ -1,16 +1,21 @@
 #!/usr/bin/python3
-"""Writes an archive of data directories for test_old_data.py with the current programs: write_old_data.py ARCHIVE
+"""Writes an archive of data directories for test_old_data.py with the current programs.
 
-Run it once for a release that changes a format. Never replace the archive of an earlier release.
+Usage: write_old_data.py ARCHIVE [--replicated]
+
+For a release that changes a format, run it once with the option and once without.
+Never replace the archive of an earlier release.
 """
 
+import base64
 import json
 import subprocess
 import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from cluster import eventually, running_cluster  # noqa: E402
+from cluster import eventually, fetch, running_cluster  # noqa: E402
+from mqtt_client import PUBREC, PUBREL, V3, V5, Client  # noqa: E402
 from queue_helpers import publish  # noqa: E402
 
 BY_ID = ["x-key-source=correlation-id"]
@@ -28,9 +33,45 @@ def send(cluster, numbers):
         cluster.segue("publish", "-q", "later", "--body", number, "--deliver-at", "2100-01-01T00:00:00Z")
         cluster.segue("publish", "-q", "short", "--body", number, "--expiration", "1ms")
     eventually(lambda: cluster.get("queues/%2F/dead")["messages"] == numbers[-1])
+    with mqtt(cluster, "sensor") as sensor:
+        for number in numbers:
+            sensor.publish(f"data/{number}", f"m{number}", qos=1, retain=True, user_properties=[("unit", "K")])
 
 
-with running_cluster(settings={"shards": 4}) as cluster:
+def mqtt(cluster, client_id, version=V5):
+    return Client(cluster.address(listener="mqtt"), client_id, version, user="ann", password="secret-password",
+                  clean_start=False, session_expiry=3600)
+
+
+def interrupt_qos2(cluster):
+    """Leaves a QoS 2 exchange at each stored stage, and returns the packet ids."""
+    with mqtt(cluster, "receiver") as receiver, mqtt(cluster, "sender") as sender:
+        receiver.subscribe("once", qos=2)
+        for body in ("released", "unanswered"):
+            sender.publish("once", body, qos=2)
+        released, unanswered = (message.packet_id for message in receiver.messages(2, ack=False))
+        receiver.send_ack(PUBREC, released)
+        receiver.receive(PUBREL)
+        receiver.disconnect()
+        unreleased = sender.send_publish("once", "unreleased", qos=2)
+        sender.receive(PUBREC)
+        sender.disconnect()
+    return {"released": released, "unanswered": unanswered, "unreleased": unreleased}
+
+
+def etcd_records(etcd):
+    """Returns all keys and values in base64. etcd's own files are large, and contain its addresses."""
+    everything = dict.fromkeys(("key", "range_end"), base64.b64encode(b"\0").decode())
+    pairs = fetch(etcd.url.removeprefix("http://"), "POST", "/v3/kv/range", everything).json["kvs"]
+    return [{"key": pair["key"], "value": pair["value"]} for pair in pairs]
+
+
+with running_cluster(settings={"shards": 4}, mqtt=True,
+                     **{"nodes": 3, "replicas": 3} if "--replicated" in sys.argv else {}) as cluster:
+    for name, version, topics in (("v3", V3, "data/#"), ("v5", V5, "data/+"), ("worker", V5, "$share/all/data/#")):
+        with mqtt(cluster, name, version) as client:
+            client.subscribe(topics, qos=1, retain_as_published=name == "v5", subscription_id=7)
+            client.disconnect()
     for queue, arguments in (QUEUES | {"later": [], "short": [], "dead": []}).items():
         cluster.segue("queue", "declare", queue, *(f"--argument={argument}" for argument in arguments))
     cluster.segue("policy", "set", "dead", "--pattern", "^short$", "--definition",
@@ -39,7 +80,7 @@ with running_cluster(settings={"shards": 4}) as cluster:
     send(cluster, [1, 2])
     cluster.segue("consume", "stream", "--from", "first", "--reader", "early", "--count", 1)
     eventually(lambda: any(point["ready"] == 6 for point in cluster.get("queues/%2F/plain/history")["points"]))
-    for name in ("r1", "n2", "n1"):  # A clean stop moves the messages to segments.
+    for name in reversed(list(cluster.processes)):  # A clean stop moves the messages to segments.
         assert cluster.stop(name) == 0
     cluster.start_all()
     send(cluster, [3])
@@ -48,10 +89,17 @@ with running_cluster(settings={"shards": 4}) as cluster:
     cluster.segue("vhost", "create", "shop")
     cluster.api("PUT", "users/ann", {"password": "secret-password", "tags": "administrator"})
     cluster.login = ("ann", "secret-password")
+    with mqtt(cluster, "sensor") as sensor:
+        sensor.publish("data/1", "", qos=1, retain=True)
+    (cluster.directory / "mqtt.json").write_text(json.dumps(interrupt_qos2(cluster)))
     cluster.api("PUT", "permissions/shop/ann", {"configure": "", "write": "^c", "read": ""})
     (cluster.directory / "definitions.json").write_text(cluster.segue("definitions", "export"))
     cluster.segue("backup", "--online", cluster.directory / "online")
-    for name in ("n2", "n1", "r1"):
+    for name in list(cluster.processes):
         cluster.kill(name)
+    files = ["data", "online", "definitions.json", "mqtt.json"]
+    if cluster.etcd:
+        (cluster.directory / "etcd.json").write_text(json.dumps(etcd_records(cluster.etcd)))
+        files.append("etcd.json")
     subprocess.run(["tar", "--create", "--xz", "--owner=0", "--group=0", "--numeric-owner", "--file", sys.argv[1],
-                    "--directory", cluster.directory, "data", "online", "definitions.json"], check=True)
+                    "--directory", cluster.directory, *files], check=True)
