@@ -27,8 +27,7 @@ struct ServerArguments {
 /// Returns a usage error if an option that the role needs is missing, or an option is invalid.
 Status check_server_arguments(ServerRole role, const ServerArguments& arguments);
 
-/// Uses the key that SEGUE_CLUSTER_KEY_FILE names if `security` has none. The Debian package
-/// provides a key in this way, because it may not edit the operator's file.
+/// Uses the key that SEGUE_CLUSTER_KEY_FILE names if `security` has none.
 void use_default_cluster_key(SecurityConfig& security, const EnvironmentLookup& environment);
 
 /// Loads the configuration and the keys that this role needs. Fails if a listener is unprotected,

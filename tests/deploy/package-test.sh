@@ -189,7 +189,7 @@ expect_states restart active
 [ "$(process_ids segue-node@n1)" != "$pid" ] || fail "the restart kept the node's process"
 eventually run segue status
 
-say "adding a second node, on a port without a key, and retiring the first"
+say "adding a second node and retiring the first"
 run sed -i '/^nodes:/a\  - {id: n2, endpoint: "tcp://127.0.0.1:7412"}' $config
 run sh -c "echo 'catalog: {leader: n1}' >>$config"
 quietly run systemctl enable --now segue-node@n2
@@ -209,9 +209,7 @@ run rm /etc/segue/installed.bundle
 [ "$(process_ids segue-node@n2 segue-router@r1)" = "$before" ] || fail "the upgrade restarted a process"
 quietly run systemctl restart segue.target
 eventually run segue status
-expect_output '^root:segue 640$' run stat -c '%U:%G %a' /etc/segue/local-cluster.key
 for unit in segue-node@n2 segue-router@r1; do
-  quietly run runuser -u segue -- grep -z ^SEGUE_CLUSTER_KEY_FILE= "/proc/$(process_ids $unit)/environ"
   expect_output '^/usr/bin/segue-[a-z]*$' run runuser -u segue readlink "/proc/$(process_ids $unit)/exe"
 done
 

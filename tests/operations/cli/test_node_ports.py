@@ -2,7 +2,6 @@
 
 import os
 import re
-import stat
 import subprocess
 from pathlib import Path
 
@@ -12,8 +11,6 @@ from cluster import BIN, SOURCE, TIMEOUT
 from test_up_replicas import Up
 
 pytestmark = pytest.mark.slow
-
-DEBIAN = SOURCE / "deploy/debian"
 
 
 def has_open_node(config):
@@ -29,37 +26,15 @@ def test_shipped_configurations_are_closed(name):
     assert not has_open_node((SOURCE / "deploy" / name).read_text())
 
 
-def run_postinst(root, config):
-    """Runs the package's script for an upgrade, below `root`. Returns the variables that it gives the services."""
-    for directory in ("etc/segue", "etc/default", "bin"):
-        (root / directory).mkdir(parents=True, exist_ok=True)
-    (root / "etc/segue/cluster.yaml").write_text(config)
-    for program in ("adduser", "install", "chgrp"):
-        (root / "bin" / program).write_text("#!/bin/sh\n")
-        (root / "bin" / program).chmod(0o755)
-    script = re.sub(r"(?<=[ =>])/(etc|var|run)/", rf"{root}/\1/", (DEBIAN / "postinst").read_text())
-    subprocess.run(["sh", "-c", script, "postinst", "configure", "1.0"], check=True,
-                   env={"PATH": f"{root}/bin:{BIN}:/usr/bin:/bin"})
-    defaults = root / "etc/default/segue"
-    return [line.split("=") for line in defaults.read_text().split()] if defaults.exists() else []
-
-
-def test_an_upgrade_gives_an_open_configuration_a_key(tmp_path, make_cluster, monkeypatch):
-    packaged = (DEBIAN / "cluster.yaml").read_text()
-    edited = re.sub(r"ipc://\S+", "tcp://127.0.0.1:7411", packaged)
-    for closed in (packaged, edited + "security: {cluster_key_file: k}\n", edited + "security:\n  insecure: true\n"):
-        assert run_postinst(tmp_path / "root", closed) == []
-    run_postinst(tmp_path / "root", edited)
-    ((variable, key),) = run_postinst(tmp_path / "root", edited)
-    assert stat.S_IMODE(os.stat(key).st_mode) == 0o640
-
-    monkeypatch.setenv(variable, key)
+def test_the_environment_can_name_the_cluster_key(tmp_path, make_cluster, monkeypatch):
+    subprocess.run([BIN / "segue", "keygen", tmp_path / "cluster.key"], check=True, capture_output=True)
+    monkeypatch.setenv("SEGUE_CLUSTER_KEY_FILE", str(tmp_path / "cluster.key"))
     cluster = make_cluster(nodes=1)
     cluster.api("PUT", "users/admin", {"password": "admin", "tags": "administrator"})
     assert cluster.stop("r1") == 0
     assert "node_port_open" not in cluster.log("r1")
-    monkeypatch.delenv(variable)
-    cluster.start("r1")
+    monkeypatch.delenv("SEGUE_CLUSTER_KEY_FILE")
+    cluster.start("r1", wait=False)
     cluster.wait_for_log("r1", "compare security.cluster_key_file")
 
 
