@@ -7,6 +7,7 @@
 
 #include "storage/directory/checksummed_text.h"
 #include "storage/wal/wal_format.h"
+#include "storage/wal/wal_reader.h"
 #include "tests/storage/model_workload.h"
 #include "tests/storage/recovery/refused_start.h"
 #include "tests/storage/worked_disk.h"
@@ -205,6 +206,14 @@ TEST(LostFiles, RefusesAWalFileTruncatedAtAnyOffset) {
     for (const std::string& path : disk.paths_in("/data/wal/")) {
       if (!path.ends_with(".wal")) continue;
       const std::string content = disk.files.content(path);
+      // Starting a node is too slow for every offset, so try those on the reader that it uses.
+      const std::uint64_t number = *parse_wal_file_name(path.substr(path.rfind('/') + 1));
+      for (std::size_t keep = 0; keep < content.size(); ++keep) {
+        disk.files.set_content(path, content.substr(0, keep));
+        const auto reader = WalReader::open(disk.files, path, number, wal_node_hash("c", "n"));
+        ASSERT_EQ(reader.status().code(), Code::kCorruption) << path << " cut to " << keep;
+        ASSERT_THAT(reader.status().message(), HasSubstr("truncated")) << keep;
+      }
       for (const std::size_t keep : {std::size_t{1}, std::size_t{100}, std::size_t{4096},
                                      std::size_t{8192}, std::size_t{9000}, content.size() - 1}) {
         disk.files.restore(image);

@@ -285,7 +285,10 @@ TEST(WalRecovery, SurvivesRandomCorruption) {
   write_log(wal, 6);
   const std::string path = wal.wal_files()[0];
   const std::string intact = wal.files.content(path);
+  const std::vector<std::uint64_t> groups = wal.groups_of(path);
+  ASSERT_EQ(groups.size(), 7u);  // an empty group, and one for each record
   SeededRandom random(11);
+  int accepted = 0;
   for (int round = 0; round < 2000; ++round) {
     std::string content = intact;
     for (std::uint64_t i = 0, n = 1 + random.below(30); i < n; ++i) {
@@ -294,8 +297,28 @@ TEST(WalRecovery, SurvivesRandomCorruption) {
     }
     content.resize(random.below(4) == 0 ? random.below(content.size()) : content.size());
     wal.files.set_content(path, content);
-    static_cast<void>(wal.recover());
+    SCOPED_TRACE(round);
+    const auto recovered = wal.recover();
+    // Even a recovery that fails later must replay only a prefix of the records, unchanged.
+    std::uint64_t replayed = 0;
+    for (const ReplayedRecord& record : wal.replayed[kOne]) {
+      const std::string body = "body of " + std::to_string(++replayed);
+      ASSERT_EQ(WalHarness::text(record), WalHarness::text(WalHarness::record(1, replayed, body)));
+    }
+    if (!recovered) {
+      ASSERT_EQ(recovered.status().code(), Code::kCorruption) << recovered.status().to_string();
+      continue;
+    }
+    ++accepted;
+    // A record may be dropped only if it is damaged and no later header proves that it was synced.
+    for (std::uint64_t lost = replayed + 1; lost <= 6; ++lost) {
+      const std::size_t bytes = lost == replayed + 1 ? kWalBlock : WalGroupHeader::kBytes;
+      ASSERT_TRUE(content.substr(groups[lost], bytes) != intact.substr(groups[lost], bytes))
+          << lost;
+    }
   }
+  EXPECT_GT(accepted, 0);
+  EXPECT_LT(accepted, 2000);
 }
 
 }  // namespace
