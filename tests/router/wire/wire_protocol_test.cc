@@ -7,7 +7,7 @@
 
 #include "common/crypto/password.h"
 #include "router/wire/delivery_tags.h"
-#include "tests/fakes/output_bytes.h"
+#include "tests/fakes/recording_socket.h"
 #include "tests/router/delivery/delivery_path_fixture.h"
 
 namespace segue::router {
@@ -112,21 +112,6 @@ class LineConnection final : public SessionConnection {
 };
 
 using LineProtocol = ProtocolOf<LineConnection, WireServices>;
-
-struct RecordingSocket final : tcp::Socket {
-  void read_until(std::uint64_t offset) override { allowed = offset; }
-  std::size_t write(tcp::OutputQueue queue) override {
-    const std::string bytes = tcp::bytes_of(std::move(queue));
-    output += bytes;
-    return bytes.size();
-  }
-  void close(bool) override { closed = true; }
-  void abort() override { closed = true; }
-
-  std::uint64_t allowed = 0;
-  std::string output;
-  bool closed = false;
-};
 
 class WireProtocolTest : public DeliveryPathTest {
  protected:
