@@ -60,7 +60,8 @@ bool Reactor::run_iteration() {
   parts_.catalog.publish(now_);
   if (parts_.replicator.take_state_changed() || parts_.catalog.leads() != reported_leading_ ||
       parts_.catalog.leader_may_be_active() != reported_reaching_leader_ ||
-      parts_.catalog.reported_index() != last_reported_index_) {
+      parts_.catalog.reported_index() != last_reported_index_ ||
+      parts_.links.accepted_links() != reported_links_) {
     report_state();
   }
   if (!draining_ && parts_.placement.has_new_records()) parts_.placement.step();
@@ -136,6 +137,7 @@ void Reactor::report_state() {
   state.mutable_capacity()->set_processors(kProcessors);
   state.mutable_capacity()->set_descriptors(descriptors_for_connections(/*reserved=*/0));
   reported_blocked_ = parts_.memory.blocked();
+  reported_links_ = parts_.links.accepted_links();
   parts_.links.describe_routers(state);
   parts_.links.lost_routers().describe(parts_.catalog.state().routers(), now_, state);
   reported_leading_ = parts_.catalog.leads();

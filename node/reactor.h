@@ -90,6 +90,8 @@ class Reactor {
   bool reported_leading_ = false;
   bool reported_reaching_leader_ = false;
   CatalogIndex last_reported_index_;
+  /// A new link is reported at once, so that the other routers know a router before it is ready.
+  std::uint64_t reported_links_ = 0;
   CatalogIndex proposed_at_tick_;  // the catalog's last proposal at the previous tick
   bool catalog_is_slow_ = false;   // see NodeState
   bool stopping_ = false;

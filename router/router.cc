@@ -104,7 +104,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         memory(shares, config.timeouts.shard_unavailable_timeout, sessions, delivery,
                delivery_memory, upload_memory, publish.shards(), time, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
-        peers(router_id, catalog, nodes, sessions, time,
+        departed(router_id, config.timeouts, catalog, nodes, catalog_requests, time, log),
+        peers(router_id, catalog, nodes, departed, sessions, time,
               [this](const v1::RouterQuery& query) { return answer(query); }),
         queues(lookup, node_requests, delivery, routes, peers),
         gets(lookup, delivery.gets(), publish, sessions, time),
@@ -127,7 +128,6 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                   explainer, attention},
                  budget, audit),
         exclusive(lookup, catalog_requests, sessions, time, log),
-        departed(router_id, config.timeouts, catalog, nodes, catalog_requests, time, log),
         authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
                       audit),
         tokens(config.oauth, background, time, log),
@@ -265,6 +265,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   DeliveryPath delivery;
   MemoryGovernor memory;
   TopologyRequests topology;
+  DepartedRouters departed;
   RouterPeers peers;
   QueueRequests queues;
   GetRequests gets;
@@ -280,7 +281,6 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   QueueAttention attention;
   RequestPath requests;
   ExclusiveQueues exclusive;
-  DepartedRouters departed;
   Authenticator authenticator;
   TokenVerifier tokens;
   SessionCore core;
@@ -391,12 +391,12 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
   components_->log.info("node_up", {{"node", id},
                                     {"incarnation", hello.incarnation()},
                                     {"catalog_leader", hello.catalog_leader()}});
+  components_->departed.on_node_up(*node);
   // This comes first, so that the node refuses the resent writes of displaced connections.
   components_->fences.on_node_up(*node);
   components_->leaders.on_node_state(*node);
   components_->catalog_leader.on_node_up(*node);
   components_->follower.on_node_up(*node);
-  components_->departed.on_node_up(*node);
   components_->routes.on_node_up(*node);
   // Notify the publish path before the request paths, so that resent publishes reach the node ahead
   // of newer requests such as a purge.

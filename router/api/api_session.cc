@@ -170,6 +170,8 @@ Result<v1::Reply> ApiSession::request(const v1::Request& request, std::string* b
   });
   SEGUE_ASSIGN_OR_RETURN(answer, next(v1::RouterFrame::kReply));
   SEGUE_RETURN_IF_ERROR(status_of(answer.frame.reply().error()));
+  const auto& missing = answer.frame.reply().missing_routers();
+  missing_routers_.insert(missing.begin(), missing.end());
   if (bodies != nullptr) *bodies = std::move(answer.bodies);
   return std::move(*answer.frame.mutable_reply());
 }

@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -63,6 +64,8 @@ class ApiSession final : public RequestSender {
   /// Returns true if the router could have accepted another client at the login.
   bool router_has_room() const { return router_has_room_; }
   const std::string& vhost() const { return vhost_; }
+  /// Returns the routers whose part was missing from any reply to request().
+  const std::set<std::string>& missing_routers() const { return missing_routers_; }
   /// Selects the virtual host of the following operations. "" selects none.
   Status enter(const std::string& vhost);
 
@@ -107,6 +110,7 @@ class ApiSession final : public RequestSender {
   const PostToRouter post_;
   const std::shared_ptr<Channel> channel_;
   std::string vhost_;
+  std::set<std::string> missing_routers_;
   std::uint64_t next_seq_ = 1;
 };
 

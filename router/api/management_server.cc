@@ -265,7 +265,14 @@ http::Response ManagementServer::run(const Job& job) {
     if (!entered) return response_of(entered, *job.match.route);
   }
   Reply reply = job.match.route->handler(call);
-  return reply ? *std::move(reply) : response_of(reply.status(), *job.match.route, call["vhost"]);
+  http::Response response =
+      reply ? *std::move(reply) : response_of(reply.status(), *job.match.route, call["vhost"]);
+  // RabbitMQ's lists are arrays, which have no place for this.
+  std::string missing;
+  for (const std::string& router : session.missing_routers())
+    missing += (missing.empty() ? "" : ", ") + percent_encode(router);
+  if (!missing.empty()) response.headers.emplace_back("Segue-Missing-Routers", missing);
+  return response;
 }
 
 }  // namespace segue::router::api

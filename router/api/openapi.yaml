@@ -9,8 +9,9 @@ info:
     A list is an array. With the `page` parameter it is a Page object, whose `items` are that array.
 
     A caller needs the tag `management` or a higher role. Connections, channels, consumers and publishers cover all
-    routers that answer within 2 seconds. Administrators and monitoring users see all of them, and other users see
-    their own.
+    routers that answer within 2 seconds. The response header `Segue-Missing-Routers` names the other routers that may
+    be running, separated by commas. Administrators and monitoring users see all clients, and other users see their
+    own.
 servers:
   - url: .
     description: The directory of this document, which is /api unless a path prefix precedes it.

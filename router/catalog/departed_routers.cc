@@ -45,7 +45,7 @@ void DepartedRouters::on_tick() {
   std::erase_if(seen_at_, [&](const auto& seen) { return !known.contains(seen.first); });
   for (const auto& [router, endpoint] : EndpointMap(known.begin(), known.end())) {
     const std::optional<v1::RouterGoneOp> gone = router != self_ ? judge(router) : std::nullopt;
-    if (!gone) continue;
+    if (!gone || !needs_cleanup(*gone)) continue;
     v1::CatalogOperation operation;
     *operation.mutable_router_gone() = *gone;
     next_check_ = TimePoint::max();
@@ -58,17 +58,35 @@ void DepartedRouters::on_tick() {
   }
 }
 
-std::optional<v1::RouterGoneOp> DepartedRouters::judge(const std::string& router) {
-  if (nodes_.any_reaches_router(router)) return std::nullopt;
-  std::vector<std::pair<TimePoint, const v1::LostRouter*>> reports;
+std::vector<std::string> DepartedRouters::out_of_reach() const {
+  std::vector<std::string> routers;
+  for (const auto& [router, endpoint] : catalog_.state().routers().endpoints()) {
+    if (router == self_ || nodes_.any_reaches_router(router) || judge(router)) continue;
+    // Without a report, the router has not connected since the nodes started. A running one does
+    // so within the grace period.
+    if (!reports_about(router).empty() || time_.now < node_up_at_ + grace_)
+      routers.push_back(router);
+  }
+  return routers;
+}
+
+std::vector<DepartedRouters::Report> DepartedRouters::reports_about(
+    const std::string& router) const {
+  std::vector<Report> reports;
   for (const auto& [id, node] : nodes_.all()) {
     const v1::LostRouter* lost = node->find_lost_router(router);
     if (lost == nullptr) continue;
-    const TimePoint at = state_at_[id] - std::chrono::milliseconds(lost->ago_ms());
+    const TimePoint at = state_at_.at(id) - std::chrono::milliseconds(lost->ago_ms());
     // A link says nothing about the process if the router was seen long after the link had ended.
     const auto seen = seen_at_.find(router);
     if (seen == seen_at_.end() || at + grace_ > seen->second) reports.emplace_back(at, lost);
   }
+  return reports;
+}
+
+std::optional<v1::RouterGoneOp> DepartedRouters::judge(const std::string& router) const {
+  if (nodes_.any_reaches_router(router)) return std::nullopt;
+  const std::vector<Report> reports = reports_about(router);
   if (reports.empty()) return std::nullopt;
   const auto [ended_at, last] =
       *std::ranges::max_element(reports, {}, [](const auto& report) { return report.first; });
@@ -88,10 +106,16 @@ std::optional<v1::RouterGoneOp> DepartedRouters::judge(const std::string& router
     return std::nullopt;
   }
   gone.set_incarnation(incarnation);
-  const bool owns_queues = std::ranges::any_of(
-      catalog_.state().queues_owned_by(router),
-      [&](const auto* queue) { return queue->owner().router_incarnation() == incarnation; });
-  return owns_queues ? std::optional(gone) : std::nullopt;
+  return gone;
+}
+
+bool DepartedRouters::needs_cleanup(const v1::RouterGoneOp& gone) const {
+  // A router that has left is removed from the catalog. A dead one loses only its exclusive queues.
+  return !gone.has_incarnation() ||
+         std::ranges::any_of(catalog_.state().queues_owned_by(gone.router()),
+                             [&](const auto* queue) {
+                               return queue->owner().router_incarnation() == gone.incarnation();
+                             });
 }
 
 }  // namespace segue::router

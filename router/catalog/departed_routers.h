@@ -3,6 +3,8 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "common/base/loop_time.h"
 #include "common/config/config.h"
@@ -26,9 +28,17 @@ class DepartedRouters {
   void on_node_state(const Node& node);
   void on_tick();
 
+  /// Returns the other routers that may be running, although no reachable node has a link to them.
+  std::vector<std::string> out_of_reach() const;
+
  private:
-  /// Returns the report to send, or nullopt if the router may be alive or left nothing to delete.
-  std::optional<v1::RouterGoneOp> judge(const std::string& router);
+  using Report = std::pair<TimePoint, const v1::LostRouter*>;  // with the time when the link ended
+
+  /// Returns the nodes' reports about the router's last links.
+  std::vector<Report> reports_about(const std::string& router) const;
+  /// Returns how the router has ended, or nullopt if it may be alive.
+  std::optional<v1::RouterGoneOp> judge(const std::string& router) const;
+  bool needs_cleanup(const v1::RouterGoneOp& gone) const;
 
   const std::string self_;
   const Duration grace_;  // the time in which a live router reconnects

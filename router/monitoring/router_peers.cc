@@ -40,8 +40,7 @@ void RouterPeers::gather(const RequestContext& context, v1::Request request, Don
   gather.query.set_sees_all(user.has_role(kMonitoringTag));
   gather.query.set_is_administrator(user.has_role(kAdministratorTag));
   // A provisional login may rest on a catalog that lacks the users that other routers know.
-  if (reach == Reach::kThisRouter || context.provisional_login() || other_routers().empty())
-    return finish(gather);
+  if (reach == Reach::kThisRouter || context.provisional_login()) return finish(gather);
   waiting_.push_back(std::move(gather));
   start_waiting();
 }
@@ -65,6 +64,10 @@ void RouterPeers::start_waiting() {
     Gather gather = std::move(waiting_.front());
     waiting_.pop_front();
     if (!is_abandoned(gather)) gather.awaited = other_routers();
+    if (gather.session) {
+      for (const std::string& router : departed_.out_of_reach())
+        gather.result.add_missing_routers(router);
+    }
     if (gather.awaited.empty()) {
       finish(gather);
       continue;

@@ -9,6 +9,7 @@
 
 #include "common/base/loop_time.h"
 #include "router/catalog/catalog_view.h"
+#include "router/catalog/departed_routers.h"
 #include "router/nodes/node_table.h"
 #include "router/session/request_context.h"
 #include "router/session/session_table.h"
@@ -28,19 +29,23 @@ class RouterPeers {
 
   /// The references must outlive this object.
   RouterPeers(std::string router_id, const CatalogView& catalog, NodeTable& nodes,
-              SessionTable& sessions, const LoopTime& time, Answer answer)
+              const DepartedRouters& departed, SessionTable& sessions, const LoopTime& time,
+              Answer answer)
       : router_id_(std::move(router_id)),
         catalog_(catalog),
         nodes_(nodes),
+        departed_(departed),
         sessions_(sessions),
         time_(time),
         answer_(std::move(answer)) {}
 
   /// Calls `done` once each router has answered on behalf of the request's user, or has had two
-  /// seconds to do so. May call it at once. Never calls it after the session has ended.
+  /// seconds to do so. A router that may be running but cannot be asked is missing too. May call
+  /// `done` at once. Never calls it after the session has ended.
   void gather(const RequestContext& context, v1::Request request, Done done,
               Reach reach = Reach::kAllRouters);
-  /// Like the function above, but asks on behalf of no user, and always calls `done`.
+  /// Like the function above, but asks on behalf of no user, and always calls `done`. Only routers
+  /// that were asked can be missing.
   void gather(v1::RouterQuery query, Done done);
   /// Like the function above, but asks only the other routers.
   void announce(v1::RouterQuery query, Done done);
@@ -70,6 +75,7 @@ class RouterPeers {
   const std::string router_id_;
   const CatalogView& catalog_;
   NodeTable& nodes_;
+  const DepartedRouters& departed_;
   SessionTable& sessions_;
   const LoopTime& time_;
   const Answer answer_;

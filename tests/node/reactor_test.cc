@@ -28,7 +28,9 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
  protected:
   void on_up(const v1::PeerHelloOk&) override {}
   void on_down(const Status& reason) override { ADD_FAILURE() << reason.message(); }
-  void on_frame(v1::NodeFrame&, SharedBytes) override {}
+  void on_frame(v1::NodeFrame& frame, SharedBytes) override {
+    if (frame.has_state()) states_.push_back(frame.state());
+  }
 
   /// Returns the catalog of node n2, whose leader never answers. Also creates `placement_`.
   std::unique_ptr<NodeCatalog> load_follower(CatalogState& stored, PeerOutput& peers) {
@@ -56,6 +58,7 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
     return catalog;
   }
 
+  std::vector<v1::NodeState> states_;  // that the routers have received
   UnusedHeldLog held_log_;
   storage::FaultyFileSystem files_;
   NodeHistory history_{"n2", "/", 0, files_, disk, clock, logger.logger()};
@@ -94,7 +97,7 @@ TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
   EXPECT_EQ(dispatch.on_peer_frame(PeerId(1), frame, {}).code(), Code::kStaleEpoch);
 }
 
-TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
+TEST_F(ReactorTest, ConfirmsAWaitingPublishAndReportsANewRouterBeforeSleeping) {
   Logger& log = logger.logger();
   SeededRandom random(1);
   FakeNetwork network;
@@ -144,6 +147,16 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   EXPECT_EQ(disk.unflushed(), 0u);
   ASSERT_EQ(output->confirms.size(), 1u);
   EXPECT_FALSE(output->confirms[0].has_error());
+
+  // The first router learns of a second one without waiting for a tick.
+  client.hello.set_id("r2");
+  FakeNetwork::Client second_transport(network);
+  NodeLink second(client, second_transport, *this, random, log);
+  second.poll(clock.now());
+  reactor.run_iteration();
+  router.poll(clock.now());
+  ASSERT_FALSE(states_.empty());
+  EXPECT_EQ(states_.back().routers_size(), 2);
 }
 
 }  // namespace

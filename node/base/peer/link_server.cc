@@ -413,7 +413,7 @@ void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
                       state.refuses_publishes() != state_.refuses_publishes() ||
                       state.etcd_problem() != state_.etcd_problem() ||
                       !std::ranges::equal(state.shards(), state_.shards(), same_notice) ||
-                      state.routers_size() != state_.routers_size() ||
+                      !std::ranges::equal(state.routers(), state_.routers()) ||
                       state.blocked_reason() != state_.blocked_reason() ||
                       state.has_little_memory() != state_.has_little_memory() ||
                       state.memory_shortage() != state_.memory_shortage();

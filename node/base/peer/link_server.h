@@ -81,7 +81,7 @@ class LinkServer final : public PeerOutput {
   /// that were waiting for it, or for PeerHandler::prepare(). Returns false if nothing has changed.
   bool set_catalog(const CatalogPosition& applied, TimePoint now);
   /// Sets the node state reported in heartbeats. Sends it immediately if the reason for blocking
-  /// publishes, or one of the node's roles, has changed.
+  /// publishes, one of the node's roles, or the set of its routers has changed.
   void set_state(const v1::NodeState& state, TimePoint now);
   /// Fills in NodeState.routers and NodeState.router_versions.
   void describe_routers(v1::NodeState& state);

@@ -1,5 +1,6 @@
 """History, events, publishers, routes and traces: their permissions, limits and behavior under faults."""
 
+import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
@@ -8,6 +9,7 @@ from pika import spec
 
 from amqp_client import Connection, properties
 from cluster import eventually, fetch
+from cluster_helpers import outcome
 from queue_helpers import interrupt, publish, refusal, status
 
 pytestmark = pytest.mark.slow
@@ -78,17 +80,46 @@ def test_answers_follow_the_permissions(make_cluster):
         assert "ACCESS_REFUSED" in refusal(cluster, *command, "secret")
 
 
+def listed_and_missing(cluster):
+    """Returns the routers whose connections r1 lists, and those that it reports as missing."""
+    response = cluster.api("GET", "connections")
+    return {one["node"] for one in response.json}, response.headers["Segue-Missing-Routers"]
+
+
 def test_a_paused_router_delays_no_list_for_long(make_cluster):
     cluster = make_cluster(routers=2)
     clients = [Connection(cluster.address(router, "amqp")) for router in ("r1", "r2")]
-    # A router learns of one that has just started only from the next state that a node reports.
-    eventually(lambda: {one["node"] for one in cluster.get("connections")} == {"r1", "r2"})
+    assert listed_and_missing(cluster) == ({"r1", "r2"}, None)
     cluster.pause("r2")
-    assert {one["node"] for one in cluster.get("connections")} == {"r1"}
+    assert listed_and_missing(cluster) == ({"r1"}, "r2")
     overview = cluster.get("overview")
     assert "r2" in overview["silent_routers"] + [alarm["node"] for alarm in overview["alarms"]]
     cluster.resume("r2")
     eventually(lambda: len(cluster.get("connections")) == len(clients))
+
+
+def test_a_list_names_a_router_that_has_not_yet_reached_a_restarted_node(make_cluster):
+    cluster = make_cluster(nodes=1, routers=2, settings={"timeouts": {"link_heartbeat": "30s"}})
+    client = Connection(cluster.address("r2", "amqp"))
+    with cluster.paused("r2"):
+        cluster.restart("n1")
+        code, output = outcome(cluster, "connection", "list")
+        assert code == 1 and "router r2 did not answer" in output
+        assert listed_and_missing(cluster)[1] == "r2"
+    cluster.wait_until_ready()
+    assert listed_and_missing(cluster) == ({"r2"}, None)
+    client.close()
+
+
+@pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])
+def test_a_list_is_complete_without_a_router_that_has_ended(make_cluster, how):
+    cluster = make_cluster(routers=2)
+    cluster.stop("r2", how)
+    eventually(lambda: listed_and_missing(cluster) == (set(), None))
+    cluster.start("r2")
+    client = Connection(cluster.address("r2", "amqp"))
+    assert listed_and_missing(cluster) == ({"r2"}, None)
+    client.close()
 
 
 def test_the_next_router_continues_the_history(make_cluster):

@@ -42,6 +42,16 @@ class DepartedRoutersTest : public RequestPathTest {
     const auto sent = n1.catalog_requests();
     return sent.empty() ? "" : sent[0].operation().router_gone().ShortDebugString();
   }
+  /// Returns true if a list of all routers' connections names r2 as missing after `time`.
+  bool is_missing_after(seconds time) {
+    advance(time);
+    TestClient asker(*router, clients, "asker" + std::to_string(++request_id));
+    asker.open();
+    v1::Request request;
+    request.mutable_list_sessions()->set_all_routers(true);
+    asker.request(1, request);
+    return std::ranges::count(asker.next_reply().missing_routers(), "r2") == 1;
+  }
 };
 
 TEST_F(DepartedRoutersTest, ReportsADeathOnceAllConnectionsHaveStayedClosed) {
@@ -79,6 +89,35 @@ TEST_F(DepartedRoutersTest, WaitsForTheRouterToReachARestartedNode) {
   up("n2");
   EXPECT_EQ(verdict_after(seconds(4)), "");
   EXPECT_NE(verdict_after(seconds(1)), "");
+}
+
+TEST_F(DepartedRoutersTest, ListsNameASilentRouterAsMissing) {
+  report("n1", v1::LostRouter::ENDING_INTERRUPTED);
+  report("n2", kClosed);
+  EXPECT_TRUE(is_missing_after(seconds(60)));
+}
+
+TEST_F(DepartedRoutersTest, ListsNameARouterUntilItsConnectionsHaveStayedClosed) {
+  report("n1", kClosed);
+  report("n2", kClosed);
+  EXPECT_TRUE(is_missing_after(seconds(4)));
+  EXPECT_FALSE(is_missing_after(seconds(1)));
+}
+
+TEST_F(DepartedRoutersTest, ListsDoNotNameARouterThatHasLeft) {
+  report("n1", v1::LostRouter::ENDING_LEFT);
+  report("n2", kClosed);
+  EXPECT_FALSE(is_missing_after(seconds(0)));
+}
+
+TEST_F(DepartedRoutersTest, ListsNameARouterWhileItMayStillReachRestartedNodes) {
+  advance(seconds(60));
+  for (const char* node : {"n1", "n2"}) {
+    down(node);
+    up(node);
+  }
+  EXPECT_TRUE(is_missing_after(seconds(4)));
+  EXPECT_FALSE(is_missing_after(seconds(1)));
 }
 
 }  // namespace
