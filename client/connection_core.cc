@@ -115,14 +115,14 @@ Result<Connection> ConnectionCore::open(ConnectionOptions options,
   if (Status valid = check(options); !valid) return valid.error();
   auto core = share_within_process(new ConnectionCore(std::move(options), make_transport));
   core->thread_->add(core->transport_->poller().fd(), [raw = core.get()] { return raw->run(); });
-  if (Status connected = core->wait_until_connected(); !connected) {
+  if (Status connected = core->wait_until_ready(); !connected) {
     core->stop();
     return connected.error();
   }
   return Connection(std::move(core));
 }
 
-Status ConnectionCore::wait_until_connected() {
+Status ConnectionCore::wait_until_ready() {
   std::unique_lock lock(mutex_);
   state_changed_.wait_for(lock, options_.connect_timeout, [&] {
     return state_ == ConnectionState::kConnected || refusals_ >= options_.routers.size();

@@ -81,7 +81,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
  private:
   ConnectionCore(ConnectionOptions options, const MakeTransport& make_transport);
 
-  Status wait_until_connected();
+  Status wait_until_ready();
   /// Runs `command` on the I/O thread. Fails if the connection is closed or inherited.
   Status post(IoMailbox::Command command);
   /// Subscribes a new consumer to `queue`, or else to `temporary`, and waits for the broker.

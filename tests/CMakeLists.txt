@@ -66,7 +66,7 @@ segue_tests(simulation LIBRARIES segue_node_core segue_router_core OPTIMIZE)
 segue_tests(client LIBRARIES segue_client segue_common)
 segue_tests(cli LIBRARIES segue_cli_core)
 foreach(name cluster semantics conformance guide)
-  segue_tests(${name} LIBRARIES segue_client segue_common PROCESSES)
+  segue_tests(${name} LIBRARIES segue_client segue_common segue_http_client PROCESSES)
 endforeach()
 # The tutorial's example programs must be compiled like the library that they link.
 target_compile_definitions(segue_guide_tests PRIVATE SEGUE_CXX="${CMAKE_CXX_COMPILER}"

@@ -140,7 +140,6 @@ def restart_in_turn(cluster, traffic, console, start, seconds):
     for number, name in enumerate(order):
         time.sleep(max(0, start + seconds * (number + 0.5) / len(order) - time.monotonic()))
         cluster.restart(name)
-        cluster.wait_until_connected()
         cluster.wait_until_in_sync()
         traffic.find_routers()
         if name == "r1":

@@ -125,7 +125,6 @@ void ack_first(Connection& connection, const std::string& queue, int count) {
 TEST(Backup, OnlineBackupHasEveryConfirmedMessageWithoutGaps) {
   TestCluster cluster(small_files(2));
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
   ASSERT_NO_FATAL_FAILURE(fill(connection));
   ASSERT_TRUE(eventually([&] { return stored_bytes(connection) > (4 << 20); }));
@@ -169,7 +168,6 @@ TEST(Backup, OnlineBackupHasEveryConfirmedMessageWithoutGaps) {
     ASSERT_EQ(restored.code, 0) << restored.out << restored.err;
   }
   fresh.start_all();
-  ASSERT_TRUE(fresh.wait_ready()) << fresh.logs();
   Connection other = connect(fresh);
   for (const std::string queue : kQueues) {
     const auto [first, end] = drain(other, queue);
@@ -185,7 +183,6 @@ TEST(Backup, OnlineBackupHasEveryConfirmedMessageWithoutGaps) {
 TEST(Backup, RestoresAWholeClusterAfterMovesAndAHandover) {
   TestCluster cluster(small_files(2));
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
   ASSERT_NO_FATAL_FAILURE(fill(connection));
   ASSERT_TRUE(cluster.add_node("n3"));
@@ -206,7 +203,6 @@ TEST(Backup, RestoresAWholeClusterAfterMovesAndAHandover) {
     EXPECT_FALSE(fs::exists(fresh.data_dir("n2") + ".removed"));
     EXPECT_TRUE(fresh.succeeds({"check", fresh.directory() + "/data"}));
     fresh.start_all();
-    ASSERT_TRUE(fresh.wait_ready()) << fresh.logs();
     Connection other = connect(fresh);
     EXPECT_TRUE(other.admin().declare_queue("new"));
     for (const std::string queue : kQueues) {
@@ -229,7 +225,6 @@ TEST(Backup, WaitsForMovesAndFailsIfAShardMovesMeanwhile) {
   // The backup is limited to 64 KiB/s after its first megabyte, so the move overtakes it.
   TestCluster cluster(small_files(1, "64KiB"));
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
   ASSERT_NO_FATAL_FAILURE(fill(connection));
   ASSERT_TRUE(eventually([&] { return stored_bytes(connection) > (6 << 20); }));
@@ -258,7 +253,6 @@ TEST(Backup, WaitsForMovesAndFailsIfAShardMovesMeanwhile) {
 TEST(Backup, RefusesAClusterWithANodeDownBeforeCopyingAnything) {
   TestCluster cluster(small_files(3));
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   cluster.kill("n3");
   ASSERT_TRUE(eventually([&] { return cluster.run({"status"}).code == 1; }));
   const std::string target = cluster.directory() + "/backup";
@@ -272,7 +266,6 @@ TEST(Backup, NodeKilledDuringBackupStaysIntact) {
   // The backup is limited to 64 KiB/s after its first megabyte, so the kill interrupts it.
   TestCluster cluster(small_files(1, "64KiB"));
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
   ASSERT_NO_FATAL_FAILURE(fill(connection));
   ASSERT_TRUE(eventually([&] { return stored_bytes(connection) > (6 << 20); }));
@@ -291,7 +284,6 @@ TEST(Backup, NodeKilledDuringBackupStaysIntact) {
   EXPECT_FALSE(fs::exists(cluster.directory() + "/restored"));
 
   cluster.start("n1");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   EXPECT_FALSE(fs::exists(cluster.data_dir("n1") + "/backup.links"));
   for (const std::string queue : kQueues) {
     EXPECT_EQ(drain(connection, queue), std::make_pair(0, kMessagesBeforeBackup)) << queue;
@@ -303,7 +295,6 @@ TEST(Backup, ContinuesAfterTheCliExitsUntilCancelled) {
   TestCluster::Options options = small_files(1, "64KiB");
   TestCluster cluster(options);
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
   ASSERT_NO_FATAL_FAILURE(fill(connection));
   ASSERT_TRUE(eventually([&] { return stored_bytes(connection) > (6 << 20); }));
@@ -350,7 +341,6 @@ TEST(Backup, IsConfinedToTheConfiguredDirectory) {
   options.yaml = fmt::format("{}  backup_directory: {}/allowed\n", kSmallFiles, root.path());
   TestCluster cluster(options);
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const std::string router = cluster.endpoint("r1");
   const CommandResult refused =
       segue({"backup", "--online", root.path() + "/elsewhere", "-r", router});
@@ -375,7 +365,6 @@ TEST(Backup, IsConfinedToTheConfiguredDirectory) {
 TEST(Backup, OfflineBackupRequiresAStoppedNodeAndRestoresIntact) {
   TestCluster cluster(small_files(1));
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   {
     Connection connection = connect(cluster);
     ASSERT_NO_FATAL_FAILURE(fill(connection));
@@ -413,7 +402,6 @@ TEST(Backup, OfflineBackupRequiresAStoppedNodeAndRestoresIntact) {
   }
   ASSERT_EQ(segue({"restore", target, data}).code, 0);
   cluster.start("n1");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
   for (const std::string queue : kQueues) {
     EXPECT_EQ(drain(connection, queue), std::make_pair(0, kMessagesBeforeBackup)) << queue;

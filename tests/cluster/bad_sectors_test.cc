@@ -85,7 +85,7 @@ TEST_F(BadSectors, InTheWalPreventStartupUntilRepaired) {
   }
   ASSERT_FALSE(log.empty());
   const std::vector<std::string> environment = mark_unreadable(log, 3 * kBlock);
-  cluster_.start("n1", environment);
+  cluster_.launch("n1", environment);
   EXPECT_EQ(cluster_.process("n1").wait(), 71);
   EXPECT_TRUE(
       logged(log.string() + ": offset " + std::to_string(3 * kBlock) + ": the disk cannot read"))

@@ -13,7 +13,6 @@ namespace {
 TEST(BenchInterrupt, StopsWhileWaitingForConfirms) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 1});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const std::string router = "SEGUE_ROUTER=" + cluster.endpoint("r1");
   Process bench("segue", {"bench", "--window", "1", "--for", "10m", "--timeout", "5s"}, {router});
   ASSERT_TRUE(eventually([&] {

@@ -12,7 +12,6 @@ namespace {
 TEST(BenchQueues, DeclaresTheRequestedNumberOfQueues) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 1});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const std::string router = "SEGUE_ROUTER=" + cluster.endpoint("r1");
   Process bench("segue", {"bench", "--queues", "3", "--rate", "10", "--for", "10m"}, {router});
   EXPECT_TRUE(eventually([&] {

@@ -42,7 +42,6 @@ TEST(Check, DetectsCorruptionAndChangesNothing) {
   options.yaml = kSmallFiles;
   TestCluster cluster(options);
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   ConnectionOptions client_options = cluster.connection_options();
   client_options.full_timeout = kLong;
   {

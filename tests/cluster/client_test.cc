@@ -20,7 +20,6 @@ class ClientAndCluster : public ::testing::Test {
   void start(const TestCluster::Options& options) {
     cluster_ = std::make_unique<TestCluster>(options);
     cluster_->start_all();
-    ASSERT_TRUE(cluster_->wait_ready()) << cluster_->logs();
   }
   Connection connect(std::size_t window = 1'000) const {
     ConnectionOptions options = cluster_->connection_options();
@@ -275,9 +274,9 @@ TEST_F(ClientAndCluster, RouterAndNodeKillsCauseNoLossOrDuplicates) {
   cluster_->start("n1");
   wait_for(7'000);
   cluster_->kill("r1");
-  cluster_->start("r1");
+  cluster_->launch("r1");
   cluster_->kill("r2");
-  cluster_->start("r2");
+  cluster_->launch("r2");
   wait_for(kMessages);
   publisher.join();
   consumers.clear();

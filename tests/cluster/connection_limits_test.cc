@@ -16,10 +16,7 @@ namespace {
 
 class ConnectionLimits : public testing::Test {
  protected:
-  void SetUp() override {
-    cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
-  }
+  void SetUp() override { cluster_.start_all(); }
 
   /// Returns shell arguments that run `command` with a limit on open files.
   static std::vector<std::string> with_file_limit(int limit, const std::string& command) {
@@ -111,7 +108,7 @@ TEST_F(ConnectionLimits, FloodBeyondTheFileLimitDoesNotInterruptTraffic) {
     cluster_.kill(id);
     servers.try_emplace(id, "/bin/sh", with_file_limit(200, server_command(id)));
   }
-  ASSERT_TRUE(cluster_.wait_ready());
+  ASSERT_TRUE(cluster_.wait_ready({"n1", "r1"}));
   SteadyTraffic traffic(cluster_);
   ASSERT_TRUE(traffic.makes_progress()) << traffic.failure();
   for (auto& [id, server] : servers) {
@@ -120,7 +117,7 @@ TEST_F(ConnectionLimits, FloodBeyondTheFileLimitDoesNotInterruptTraffic) {
     EXPECT_TRUE(server.wait_for_stderr("the limit on open files allows only"))
         << server.stderr_text();
     EXPECT_TRUE(traffic.makes_progress()) << traffic.failure();
-    EXPECT_TRUE(cluster_.wait_ready());
+    EXPECT_TRUE(eventually([&] { return cluster_.run({"status"}).code == 0; }));
   }
   EXPECT_EQ(traffic.reconnects(), 0u);
 }

@@ -240,7 +240,7 @@ class Crash : public testing::Test {
     const std::string victim = all[random() % all.size()];
     cluster_.kill(victim);
     if (random() % 2 == 0) wait_for_confirmed(random() % 200, milliseconds(200));
-    cluster_.start(victim);
+    cluster_.launch(victim);
     // In half of the rounds, the next kill may happen before this process has recovered.
     if (random() % 2 == 0) {
       ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
@@ -284,7 +284,6 @@ TEST_F(Crash, LosesNothingConfirmedAndEnqueuesNothingTwice) {
   std::mt19937_64 random(crash_seed());
 
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   ASSERT_NO_FATAL_FAILURE(declare_queues());
   EXPECT_TRUE(nodes_used_.size() > 1 || tests_single_process()) << "all queues are on one node";
 

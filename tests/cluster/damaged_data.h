@@ -49,13 +49,9 @@ class DamagedData : public ::testing::Test {
     ASSERT_TRUE(connection_->publisher().wait_for_confirms(kLong));
   }
 
-  void start() {
-    cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
-  }
+  void start() { cluster_.start_all(); }
   void start_node(const std::vector<std::string>& environment = {}) {
     cluster_.start("n1", environment);
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   }
   void stop_node() { ASSERT_EQ(cluster_.process("n1").terminate(), 0); }
 

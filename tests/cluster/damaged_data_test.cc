@@ -81,7 +81,7 @@ TEST_F(DamagedData, CorruptCheckpointPreventsStartupUntilRepaired) {
   }
   ASSERT_FALSE(checkpoint.empty());
   change_byte(checkpoint, 100);
-  cluster_.start("n1");
+  cluster_.launch("n1");
   EXPECT_EQ(cluster_.process("n1").wait(), 71);
   EXPECT_NE(node_log().find(checkpoint.string()), std::string::npos) << node_log();
   EXPECT_NE(node_log().find("segue check --repair"), std::string::npos) << node_log();
@@ -156,7 +156,6 @@ TEST_F(DamagedData, RepairOfAStaleCheckpointKeepsEveryMessage) {
 TEST(DamagedCatalog, FollowerRefetchesItAfterRepair) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   ConnectionOptions client_options = cluster.connection_options();
   client_options.full_timeout = kLong;
   Connection connection = Connection::open(client_options).value();
@@ -175,14 +174,13 @@ TEST(DamagedCatalog, FollowerRefetchesItAfterRepair) {
     file.seekp(30);
     file.write("nonsense", 8);
   }
-  cluster.start("n2");
+  cluster.launch("n2");
   EXPECT_EQ(cluster.process("n2").wait(), 71);
   const CommandResult repaired = check({cluster.directory() + "/data", "--repair"});
   EXPECT_EQ(repaired.code, 2) << repaired.out;
   EXPECT_NE(repaired.out.find("repaired n2/catalog.db"), std::string::npos) << repaired.out;
   cluster.start("n1");
   cluster.start("n2");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   for (const std::string name : {"q1", "q2", "q3", "q4", "q5", "q6"}) {
     const auto status = connection.admin().queue_status(name);
     ASSERT_TRUE(status) << status.error().to_string();
@@ -215,7 +213,7 @@ TEST_F(DamagedData, ZeroedWalTailPreventsStartupUntilRepaired) {
     fs::resize_file(entry.path(), at / 4096 * 4096);
     fs::resize_file(entry.path(), content.size());
   }
-  cluster_.start("n1");
+  cluster_.launch("n1");
   ASSERT_EQ(cluster_.process("n1").wait(), 71);
   EXPECT_NE(node_log().find("are lost"), std::string::npos) << node_log();
   EXPECT_EQ(check({cluster_.data_dir("n1")}).code, 1);

@@ -47,7 +47,7 @@ class DefinitionsAtStart : public testing::Test {
 
 TEST_F(DefinitionsAtStart, AreAppliedBeforeTheFirstClientAndAreIdempotent) {
   write("a.yaml", queues(24));
-  cluster_.start_all();
+  for (const std::string& id : cluster_.all_ids()) cluster_.launch(id);
   {
     client::Connection first = cluster_.connect();
     EXPECT_EQ(first.admin().list_all_queues().value().size(), 24u);
@@ -93,7 +93,6 @@ TEST_F(DefinitionsAtStart, RequireOnlyTheLeaderAndFollowersCatchUp) {
   ASSERT_TRUE(cluster_.process("n2").wait_for_stderr("event=waiting_for_catalog_leader"))
       << cluster_.logs();
   cluster_.start("n1");
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   client::Connection connection = cluster_.connect();
   EXPECT_EQ(connection.admin().list_all_queues().value().size(), 24u);
 
@@ -103,7 +102,6 @@ TEST_F(DefinitionsAtStart, RequireOnlyTheLeaderAndFollowersCatchUp) {
   cluster_.start("n1");
   ASSERT_TRUE(cluster_.process("n1").wait_for_stderr("created=24 equal=24")) << cluster_.logs();
   cluster_.start("n3");
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   for (int i = 0; i < 48; ++i) {
     const std::string queue = "q" + std::to_string(i);
     ASSERT_TRUE(connection.publisher().publish(client::Message::to_queue(queue, "x")));
@@ -148,14 +146,12 @@ TEST_F(DefinitionsAtStart, InvalidFileFailsLeaderStartupAndConfigCheck) {
 TEST_F(DefinitionsAtStart, AreAppliedByANodeThatHasTakenOverTheCatalog) {
   write("a.yaml", queues(1));
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   ASSERT_TRUE(cluster_.succeeds({"node", "drain", "n1", "--wait"}));
   write("a.yaml", queues(2));
   for (const char* node : {"n2", "n3"}) {
     cluster_.kill(node);
     cluster_.start(node);
   }
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   EXPECT_TRUE(eventually([&] { return cluster_.connect().admin().queue_status("q1").is_ok(); }))
       << cluster_.logs();
 }
@@ -163,14 +159,12 @@ TEST_F(DefinitionsAtStart, AreAppliedByANodeThatHasTakenOverTheCatalog) {
 TEST_F(DefinitionsAtStart, InvalidFileIsReportedByANodeThatHasTakenOverTheCatalog) {
   write("a.yaml", queues(1));
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   ASSERT_TRUE(cluster_.succeeds({"node", "drain", "n1", "--wait"}));
   write("a.yaml", "queues: [");
   for (const char* node : {"n2", "n3"}) {
     cluster_.kill(node);
     cluster_.start(node);
   }
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   EXPECT_THAT(cluster_.logs(), testing::ContainsRegex("event=definitions_ignored [^\n]*a.yaml"));
 }
 

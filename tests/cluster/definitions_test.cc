@@ -24,10 +24,7 @@ class DefinitionsCommand : public ::testing::Test {
     std::string out;
     std::string error;
   };
-  void SetUp() override {
-    cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
-  }
+  void SetUp() override { cluster_.start_all(); }
   CommandResult run(const std::vector<std::string>& words, const std::string& input = {}) {
     std::vector<std::string> all{"definitions"};
     all.insert(all.end(), words.begin(), words.end());

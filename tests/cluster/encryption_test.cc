@@ -80,7 +80,6 @@ class Encryption : public testing::Test {
 TEST_F(Encryption, NodeAnswersOnlyHoldersOfTheClusterKey) {
   configure("cluster_key_file: a");
   cluster_->start_all();
-  ASSERT_TRUE(cluster_->wait_ready()) << cluster_->logs();
   const std::string node = public_key_of(secret("a"));
   EXPECT_TRUE(answers("n1", {secret("a"), {node}}));
   EXPECT_FALSE(answers("n1", {secret("b"), {node}}));
@@ -90,7 +89,7 @@ TEST_F(Encryption, NodeAnswersOnlyHoldersOfTheClusterKey) {
 TEST_F(Encryption, MemberWithTheWrongKeyLogsTheCause) {
   configure("cluster_key_file: '${KEY}'");
   cluster_->start("n1", {"KEY=a"});
-  cluster_->start("r1", {"KEY=b"});
+  cluster_->launch("r1", {"KEY=b"});
   EXPECT_TRUE(cluster_->process("r1").wait_for_stderr("security.cluster_key_file"));
 }
 
@@ -119,7 +118,6 @@ TEST_F(Encryption, RouterAndClientCheckEachOthersKeys) {
 TEST_F(Encryption, ClusterKeyRotatesByRollingRestarts) {
   configure("cluster_key_file: ['${USE:-a}', '${ACCEPT:-a}']", 1, 2);
   cluster_->start_all();
-  ASSERT_TRUE(cluster_->wait_ready()) << cluster_->logs();
   client::Connection connection = cluster_->connect();
   ASSERT_TRUE(connection.admin().declare_queue("dead"));
   std::uint64_t sent = 0;
@@ -128,7 +126,6 @@ TEST_F(Encryption, ClusterKeyRotatesByRollingRestarts) {
     for (const char* id : {"n1", "r1", "n2"}) {
       ASSERT_EQ(cluster_->process(id).terminate(), 0);
       cluster_->start(id, {use, accept});
-      ASSERT_TRUE(cluster_->wait_ready()) << cluster_->logs();
       // A dead letter from a new queue needs the router, catalog and dead-letter links.
       const std::string queue = fmt::format("q{}", ++sent);
       client::QueueOptions expiring;
@@ -174,7 +171,7 @@ TEST_F(Encryption, RunningClientFollowsARouterKeyRotation) {
 
 TEST_F(Encryption, ServersRefuseToStartUnprotected) {
   const auto expect_refusal = [&](const char* text) {
-    cluster_->start_all();
+    for (const std::string& id : cluster_->all_ids()) cluster_->launch(id);
     for (const char* id : {"n1", "r1"}) {
       EXPECT_EQ(cluster_->process(id).wait(), 78);
       EXPECT_THAT(cluster_->process(id).stderr_text(), HasSubstr(text));

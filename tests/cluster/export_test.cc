@@ -25,7 +25,6 @@ class Export : public ::testing::Test {
     options.yaml = kSmallFiles;
     cluster_.emplace(options);
     cluster_->start_all();
-    EXPECT_TRUE(cluster_->wait_ready()) << cluster_->logs();
     ConnectionOptions client_options = cluster_->connection_options();
     client_options.full_timeout = kLong;
     connection_.emplace(Connection::open(client_options).value());

@@ -41,7 +41,6 @@ class FailingSync : public testing::TestWithParam<SyncTarget> {
   void SetUp() override {
     cluster_.start("n1", preload(SEGUE_FAILING_SYNC, "SEGUE_TEST_SYNC_FAILS=" + control_file_));
     cluster_.start("r1");
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   }
   static std::string body(std::size_t number) {
     std::string text = std::to_string(number);
@@ -86,7 +85,6 @@ TEST_P(FailingSync, StopsTheNodeAndLosesNothingConfirmed) {
 
   std::filesystem::remove(control_file_);
   cluster_.start("n1");
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   auto consumer = connection.subscribe("q", {.prefetch = 256});
   ASSERT_TRUE(consumer) << consumer.error().to_string();
   for (std::size_t i = 0; i < confirmed_; ++i) {

@@ -64,7 +64,6 @@ class FullDisk : public testing::Test {
                 "timeouts:\n  shard_unavailable_timeout: 5s\n",
         .log_level = "error"});
     cluster_->start_all();
-    ASSERT_TRUE(cluster_->wait_ready()) << cluster_->logs();
     connection_.emplace(cluster_->connect());
     ASSERT_TRUE(connection_->admin().declare_queue("q"));
   }
@@ -151,7 +150,6 @@ TEST_F(FullDisk, KilledNodeRestartsAndCanBeDrained) {
     ASSERT_NO_FATAL_FAILURE(fill());
     cluster_->kill("n1");
     cluster_->start("n1");
-    ASSERT_TRUE(cluster_->wait_ready()) << cluster_->logs();
     // Rejected messages may have been stored too, so the confirmed count is a lower bound.
     EXPECT_GE(ready(), published_ - consumed_);
     ASSERT_NO_FATAL_FAILURE(consume(published_ - consumed_));

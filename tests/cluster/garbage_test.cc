@@ -171,7 +171,6 @@ class Garbage : public ::testing::Test {
   template <typename Acked>
   void collect(Acked acked, int requeue_rounds = 0) {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     Connection connection = connect();
     publish_all(connection);
     for (int i = 0; i < requeue_rounds; ++i) ASSERT_NO_FATAL_FAILURE(requeue_all());
@@ -182,7 +181,6 @@ class Garbage : public ::testing::Test {
     expect_low_write_amplification();
     cluster_.kill("n1");
     cluster_.start("n1");
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     wait_for_bound(left);
     expect_low_write_amplification();
     consumer.close();
@@ -232,7 +230,6 @@ TEST_F(Garbage, IsReclaimedWithSparseUnackedMessagesInEveryPriority) {
 
 TEST_F(Garbage, CanBeInspectedAndCollectedFromTheCli) {
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   const auto has = [](const std::string& text, const std::string& part) {
     return text.find(part) != std::string::npos;
   };

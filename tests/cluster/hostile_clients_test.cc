@@ -24,7 +24,6 @@ class HostileClients : public testing::Test {
 
   void SetUp() override {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     traffic_.emplace(cluster_);
     ASSERT_TRUE(traffic_->makes_progress()) << traffic_->failure();
   }

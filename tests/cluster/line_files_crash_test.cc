@@ -38,7 +38,6 @@ TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
   const std::uint64_t rounds = number_from_environment("SEGUE_CRASH_ROUNDS", 4);
   std::mt19937_64 random(crash_seed());
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   ASSERT_EQ(segue({"queue", "declare", "lines"})->wait(), 0);
   std::vector<std::string> all = cluster_.node_ids();
   all.insert(all.end(), cluster_.router_ids().begin(), cluster_.router_ids().end());
@@ -62,7 +61,7 @@ TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
     cluster_.kill(victim);
     ASSERT_TRUE(publish->write_input(std::string_view(text).substr(cut)));
     publish->close_input();
-    cluster_.start(victim);
+    cluster_.launch(victim);
     ASSERT_EQ(publish->wait(milliseconds(90'000)), 0)
         << victim << " " << publish->stderr_text() << cluster_.logs();
     // A second consumer below collects any remaining lines.
@@ -89,7 +88,6 @@ TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
 TEST_F(LineFilesCrash, ACountedConsumeLosesNothingWhenItsRouterIsKilled) {
   constexpr int kMany = 20'000;
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   ASSERT_EQ(segue({"queue", "declare", "lines"})->wait(), 0);
   std::string text;
   for (int i = 0; i < kMany; ++i) text += std::to_string(i) + "\n";

@@ -19,10 +19,7 @@ constexpr std::uint64_t kLimitKib = 64 << 10;
 
 class LongQueue : public ::testing::Test {
  protected:
-  void SetUp() override {
-    cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
-  }
+  void SetUp() override { cluster_.start_all(); }
   Connection connect() const {
     ConnectionOptions options = cluster_.connection_options();
     options.full_timeout = kLong;
@@ -73,7 +70,6 @@ TEST_F(LongQueue, StaysWithinTheMemoryLimitAndSurvivesARestart) {
   EXPECT_LE(peak_kib(), kLimitKib);
   cluster_.kill("n1");
   cluster_.start("n1");
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   Connection connection = connect();
   const auto status = connection.admin().queue_status("long");
   ASSERT_TRUE(status) << status.error().to_string();

@@ -40,7 +40,7 @@ void start_leader_as_new(TestCluster& cluster) {
   const std::string socket = cluster.directory() + "/n2";
   std::error_code ignored;
   fs::rename(socket, socket + ".hidden", ignored);
-  cluster.start("n1");
+  cluster.launch("n1");
   EXPECT_TRUE(eventually([&] { return fs::exists(cluster.data_dir("n1")); })) << cluster.logs();
   fs::rename(socket + ".hidden", socket, ignored);
 }
@@ -51,7 +51,6 @@ TEST(LostCatalog, PreventsStartupAndDeletesNothing) {
   options.yaml = kSmallFiles;
   TestCluster cluster(options);
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   ConnectionOptions client_options = cluster.connection_options();
   client_options.full_timeout = kLong;
   Connection connection = Connection::open(client_options).value();
@@ -62,7 +61,7 @@ TEST(LostCatalog, PreventsStartupAndDeletesNothing) {
   const fs::path catalog = cluster.data_dir("n1") + "/catalog.db";
   const fs::path kept = cluster.directory() + "/kept.db";
   fs::rename(catalog, kept);
-  cluster.start("n1");
+  cluster.launch("n1");
   EXPECT_EQ(cluster.process("n1").wait(), 71);
   EXPECT_NE(cluster.process("n1").stderr_text().find("catalog.db"), std::string::npos)
       << cluster.process("n1").stderr_text();
@@ -72,7 +71,6 @@ TEST(LostCatalog, PreventsStartupAndDeletesNothing) {
   fs::remove(catalog.string() + "-shm");
   fs::rename(kept, catalog);
   cluster.start("n1");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const auto status = connection.admin().queue_status("q");
   ASSERT_TRUE(status) << status.error().to_string();
   EXPECT_EQ(status->ready, static_cast<std::uint64_t>(kKept));
@@ -81,7 +79,6 @@ TEST(LostCatalog, PreventsStartupAndDeletesNothing) {
 TEST(LostCatalog, StaleLeaderRefusesDeclares) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const auto stop_nodes = [&] {
     for (const std::string& node : cluster.node_ids()) {
       ASSERT_EQ(cluster.process(node).terminate(), 0) << cluster.logs();
@@ -92,7 +89,6 @@ TEST(LostCatalog, StaleLeaderRefusesDeclares) {
   stop_nodes();
   fs::copy(data, copy, fs::copy_options::recursive);
   for (const std::string& node : cluster.node_ids()) cluster.start(node);
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   std::string on_n2;
   {
     Connection connection = cluster.connect();
@@ -108,7 +104,7 @@ TEST(LostCatalog, StaleLeaderRefusesDeclares) {
   fs::rename(copy, data);
   fs::remove(data.string() + ".log_ends");  // as in an image of the volume
 
-  for (const std::string& node : cluster.node_ids()) cluster.start(node);
+  for (const std::string& node : cluster.node_ids()) cluster.launch(node);
   ASSERT_TRUE(cluster.process("n2").wait_for_stderr("catalog_leader_is_behind")) << cluster.logs();
   Connection connection = cluster.connect();
   const auto declared = connection.admin().declare_queue("other");
@@ -123,7 +119,6 @@ TEST(LostCatalog, StaleLeaderRefusesDeclares) {
   }
   fs::copy(newest, data / "catalog.db");
   cluster.start("n1");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   EXPECT_TRUE(connection.admin().declare_queue("other"));
   EXPECT_TRUE(connection.admin().queue_status(on_n2));
 }
@@ -133,7 +128,6 @@ TEST(LostCatalog, StaleLeaderRefusesDeclares) {
 TEST(LostCatalog, RoutersDoNotFollowAStaleLeader) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = cluster.connect();
   const std::string on_n2 = declare_on_n2(connection, "q");
   ASSERT_FALSE(on_n2.empty()) << cluster.logs();
@@ -158,7 +152,6 @@ TEST(LostCatalog, RoutersDoNotFollowAStaleLeader) {
                    {"--config", cluster.config(), "--id", "n1", "--accept-data-loss"});
   ASSERT_EQ(recovery.wait(), 0) << recovery.stderr_text();
   cluster.start("n1");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   EXPECT_TRUE(connection.admin().declare_queue("other"));
   EXPECT_EQ(connection.admin().queue_status(on_n2)->ready, 1u);
 }
@@ -172,7 +165,6 @@ TEST(LostCatalog, NewRouterDoesNotTrustAnEmptyLeader) {
                        .yaml = "timeouts: {reconnect_max: 60s, request: 120s}\n",
                        .log_level = "info"});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   std::string on_n2;
   {
     Connection connection = cluster.connect();
@@ -187,7 +179,7 @@ TEST(LostCatalog, NewRouterDoesNotTrustAnEmptyLeader) {
   start_leader_as_new(cluster);
   cluster.start("r1");
   ASSERT_TRUE(cluster.process("r1").wait_for_stderr("catalog_followed")) << cluster.logs();
-  cluster.start("n2");
+  cluster.launch("n2");
   Connection connection = cluster.connect();
   ASSERT_TRUE(eventually([&] {
     const auto direct = publish_and_wait(connection, "", on_n2);
@@ -214,7 +206,6 @@ TEST(LostCatalog, RecreatedCatalogIsNotMistakenForTheOriginal) {
   };
   define("{name: g}, {name: h}");
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   std::vector<std::string> on_n2;
   {
     Connection connection = cluster.connect();
@@ -270,7 +261,7 @@ TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
   }
   start_leader_as_new(cluster);
   cluster.start("n3");  // has never run, and therefore accepts the new catalog
-  cluster.start("r1");
+  cluster.launch("r1");
   {
     Connection connection = cluster.connect();
     const std::string new_queue = declare_on_n2(connection, "new");
@@ -281,14 +272,14 @@ TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
     ASSERT_EQ(cluster.process("n1").terminate(), 0) << cluster.logs();
     cluster.start("n1");
     auto published = connection.publisher().publish_confirmed(Message::to_queue(new_queue, "new"));
-    cluster.start("n2");
+    cluster.launch("n2");
     ASSERT_TRUE(cluster.process("n2").wait_for_stderr("catalog_leader_is_behind"))
         << cluster.logs();
     ASSERT_TRUE(cluster.process("r1").wait_for_stderr("different catalog")) << cluster.logs();
     EXPECT_EQ(published.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
   }
   ASSERT_EQ(cluster.process("r1").terminate(), 0) << cluster.logs();
-  cluster.start("r1");
+  cluster.launch("r1");
   Connection connection = cluster.connect();
   const auto status = connection.admin().queue_status(kept);
   ASSERT_TRUE(status) << status.error().to_string();
@@ -302,13 +293,13 @@ TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
   ASSERT_EQ(cluster.process("n2").terminate(), 0) << cluster.logs();
   const fs::path data = cluster.data_dir("n2");
   fs::rename(data / "catalog.db", cluster.directory() + "/own.db");
-  cluster.start("n2");
+  cluster.launch("n2");
   ASSERT_TRUE(cluster.process("n2").wait_for_stderr("messages from a different one"))
       << cluster.logs();
   ASSERT_EQ(cluster.process("n2").terminate(), 0) << cluster.logs();
   fs::remove(data / "catalog.db");
   fs::copy(cluster.data_dir("n1") + "/catalog.db", data / "catalog.db");
-  cluster.start("n2");
+  cluster.launch("n2");
   EXPECT_EQ(cluster.process("n2").wait(), 71) << cluster.logs();
   fs::remove(data / "catalog.db");
   fs::rename(cluster.directory() + "/own.db", data / "catalog.db");
@@ -327,7 +318,6 @@ TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
 TEST(LeaderDown, StaleCatalogNeverConfirmsAPublishAsUnroutable) {
   TestCluster cluster({.routers = 1, .nodes = 3, .shards = 12});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   std::string on_n2;
   {
     Connection connection = cluster.connect();
@@ -361,7 +351,6 @@ TEST(LeaderDown, StaleCatalogNeverConfirmsAPublishAsUnroutable) {
   EXPECT_FALSE(publish_and_wait(connection, "amq.fanout", ""));
 
   cluster.start("n1");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const auto via_exchange = publish_and_wait(connection, "amq.fanout", "");
   ASSERT_TRUE(via_exchange) << via_exchange.error().to_string();
   EXPECT_FALSE(via_exchange->unroutable);

@@ -20,10 +20,7 @@ class LostDirectory : public testing::Test {
  protected:
   explicit LostDirectory(int nodes = 2) : cluster_({.routers = 1, .nodes = nodes, .shards = 4}) {}
 
-  void SetUp() override {
-    cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
-  }
+  void SetUp() override { cluster_.start_all(); }
   void stop(std::initializer_list<const char*> ids) {
     for (const char* const id : ids)
       EXPECT_EQ(cluster_.process(id).terminate(), 0) << cluster_.logs();
@@ -33,7 +30,7 @@ class LostDirectory : public testing::Test {
     EXPECT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   }
   void expect_refused(const std::string& node, const std::string& reason) {
-    cluster_.start(node);
+    cluster_.launch(node);
     EXPECT_EQ(cluster_.process(node).wait(), 73);
     EXPECT_THAT(cluster_.process(node).stderr_text(), testing::HasSubstr(reason));
     EXPECT_FALSE(fs::exists(cluster_.data_dir(node)));
@@ -106,7 +103,7 @@ TEST_F(LostDirectory, EmptyFollowerWaitsForTheLeader) {
   run_once("n2", "--accept-data-loss", 69);
   cluster_.start("n2");
   ASSERT_TRUE(cluster_.process("n2").wait_for_stderr("waiting_for_catalog_leader"));
-  cluster_.start("n1");
+  cluster_.launch("n1");
   EXPECT_EQ(cluster_.process("n2").wait(), 73) << cluster_.logs();
 }
 
@@ -114,7 +111,7 @@ TEST_F(LostDirectory, EmptyLeaderThatStartsAloneServesNothing) {
   const std::string kept = filled(queue_on("n2"));
   stop({"n1", "n2"});
   lose_volume("n1");
-  cluster_.start("n1");
+  cluster_.launch("n1");
   const auto declared = cluster_.connect().admin().declare_queue("new");
   ASSERT_FALSE(declared);
   EXPECT_THAT(declared.error().text, testing::HasSubstr("was lost"));
@@ -125,7 +122,7 @@ TEST_F(LostDirectory, EmptyLeaderThatStartsAloneServesNothing) {
                   {"SEGUE_ROUTER=" + cluster_.endpoint("r1")});
   EXPECT_EQ(declare.wait(), 69) << declare.stderr_text();
 
-  cluster_.start("n2");
+  cluster_.launch("n2");
   ASSERT_TRUE(cluster_.process("n2").wait_for_stderr("catalog_leader_is_behind"));
   stop({"n1"});
   run_once("n1", "--recover-catalog", 73);
@@ -200,7 +197,7 @@ class DivergedCatalogs : public LostDirectory {
     forked_on_n1_ = filled(queue_on("n1"));
   }
   void expect_detected(const std::string& reason) {
-    cluster_.start("n2");
+    cluster_.launch("n2");
     EXPECT_TRUE(cluster_.process("n2").wait_for_stderr(reason)) << cluster_.logs();
     Connection connection = cluster_.connect();
     EXPECT_TRUE(eventually(

@@ -27,7 +27,6 @@ class LostFiles : public ::testing::Test {
   }
   void SetUp() override {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     ConnectionOptions client_options = cluster_.connection_options();
     client_options.full_timeout = kLong;
     connection_.emplace(Connection::open(client_options).value());
@@ -38,14 +37,13 @@ class LostFiles : public ::testing::Test {
   fs::path data(const std::string& name) const { return cluster_.data_dir("n1") + "/" + name; }
   fs::path kept() const { return cluster_.directory() + "/kept"; }
   void expect_refused(const std::string& reason) {
-    cluster_.start("n1");
+    cluster_.launch("n1");
     EXPECT_EQ(cluster_.process("n1").wait(), 71);
     EXPECT_NE(cluster_.process("n1").stderr_text().find(reason), std::string::npos)
         << cluster_.process("n1").stderr_text();
   }
   std::uint64_t ready_after_start() {
     cluster_.start("n1");
-    EXPECT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     const auto status = connection_->admin().queue_status("q");
     EXPECT_TRUE(status) << status.error().to_string();
     return status ? status->ready : 0;

@@ -25,7 +25,6 @@ class Membership : public testing::Test {
         EXPECT_TRUE(cluster_->succeeds({"keygen", cluster_->directory() + key}));
     }
     cluster_->start_all();
-    ASSERT_TRUE(cluster_->wait_ready()) << cluster_->logs();
     connection_.emplace(cluster_->connect());
   }
   void TearDown() override {
@@ -74,7 +73,7 @@ class Membership : public testing::Test {
 TEST_F(Membership, NodeStartsBeforeOrAfterItIsAdded) {
   start(1);
   cluster_->configure("n2");
-  cluster_->start("n2");
+  cluster_->launch("n2");
   ASSERT_TRUE(logs("n2", "waiting_to_be_added"));
   EXPECT_EQ(status().nodes().size(), 1);
   ASSERT_TRUE(cluster_->succeeds({"node", "add", "n2", cluster_->endpoint("n2"), "--wait"}));
@@ -83,7 +82,7 @@ TEST_F(Membership, NodeStartsBeforeOrAfterItIsAdded) {
   Process add("segue", {"node", "add", "n3", cluster_->endpoint("n3"), "--wait"},
               {"SEGUE_ROUTER=" + cluster_->endpoint("r1")});
   ASSERT_TRUE(add.wait_for_stderr("does not answer"));
-  cluster_->start("n3");
+  cluster_->launch("n3");
   ASSERT_EQ(add.wait(), 0) << add.stderr_text();
   ASSERT_TRUE(cluster_->move_shard(0, "n3"));
   expect_follows("n3");
@@ -92,7 +91,7 @@ TEST_F(Membership, NodeStartsBeforeOrAfterItIsAdded) {
 TEST_F(Membership, RefusesAnotherClustersKey) {
   start(1, "security: {cluster_key_file: '${KEY:-a}'}\n");
   cluster_->configure("n2");
-  cluster_->start("n2", {"KEY=b"});
+  cluster_->launch("n2", {"KEY=b"});
   expect_refused("n2", cluster_->endpoint("n2"), "security.cluster_key_file");
   EXPECT_FALSE(std::filesystem::exists(cluster_->data_dir("n2")));
 }
@@ -101,23 +100,22 @@ TEST_F(Membership, RefusesAnotherClusterNameOrNodeId) {
   start(1);
   cluster_->configure("n2");
   cluster_->configure("n3");
-  cluster_->start("n3");
+  cluster_->launch("n3");
   expect_refused("n4", cluster_->endpoint("n3"), "has the id 'n3'");
   replace_in_config("cluster: test", "cluster: other");
-  cluster_->start("n2");
+  cluster_->launch("n2");
   expect_refused("n2", cluster_->endpoint("n2"), "belongs to cluster 'other'");
 }
 
 TEST_F(Membership, RefusesAnotherClustersData) {
   TestCluster other({.nodes = 2, .shards = 4});
   other.start_all();
-  ASSERT_TRUE(other.wait_ready());
   ASSERT_TRUE(other.connect().admin().declare_queue("theirs"));
   ASSERT_EQ(other.process("n2").terminate(), 0);
   start(1);
   std::filesystem::rename(other.data_dir("n2"), cluster_->data_dir("n2"));
   cluster_->configure("n2");
-  cluster_->start("n2");
+  cluster_->launch("n2");
   ASSERT_TRUE(logs("n1", "peer=n2"));
   expect_refused("n2", cluster_->endpoint("n2"), "the data of another cluster");
 }
@@ -174,7 +172,7 @@ TEST_F(Membership, RemovedLeaderExitsAndCanJoinAgainEmpty) {
   cluster_->unconfigure("n2");
   cluster_->configure("n1");
   cluster_->configure("n2");
-  cluster_->start("n1");
+  cluster_->launch("n1");
   ASSERT_TRUE(logs("n1", "waiting_to_be_added"));
   ASSERT_TRUE(cluster_->succeeds({"node", "add", "n1", cluster_->endpoint("n1"), "--wait"}));
   ASSERT_TRUE(cluster_->move_shard(0, "n1"));
@@ -197,7 +195,7 @@ TEST_F(Membership, RemovedNodesDoNotCreateANewClusterFromTheOldFile) {
   // A node that has lost its marker creates a catalog, but the other one does not confirm it.
   cluster_->kill("n1");
   std::filesystem::remove(cluster_->data_dir("n1") + ".removed");
-  cluster_->start("n1");
+  cluster_->launch("n1");
   ASSERT_TRUE(logs("n1", "peer=n2"));
   EXPECT_NE(cluster_->run({"queue", "list", "--timeout", "3s"}).code, 0);
   for (const char* const id : {"n2", "n1"}) cluster_->kill(id);
@@ -212,7 +210,7 @@ TEST_F(Membership, RemovedNodeJoinsANewClusterOnlyWithoutItsMarker) {
   const std::string marker = cluster_->data_dir("n3") + ".removed";
   std::filesystem::create_directories(cluster_->directory() + "/data");
   ASSERT_TRUE(std::ofstream(marker));
-  cluster_->start_all();
+  for (const std::string& id : cluster_->all_ids()) cluster_->launch(id);
   EXPECT_EQ(cluster_->process("n3").wait(kLong), 73);
   EXPECT_TRUE(logs("n3", "delete " + marker));
   std::filesystem::remove(marker);
@@ -256,7 +254,7 @@ TEST_F(Membership, LeaderRestoredFromBeforeItsHandoverStepsDown) {
   std::filesystem::remove_all(cluster_->data_dir("n1"));
   std::filesystem::rename(copy, cluster_->data_dir("n1"));
   std::filesystem::remove(cluster_->data_dir("n1") + ".log_ends");  // as in a disk image
-  cluster_->start("n1");
+  cluster_->launch("n1");
   ASSERT_TRUE(logs("n1", "event=link_up node=n2"));
   ASSERT_TRUE(cluster_->succeeds({"node", "remove", "n1"}));
   EXPECT_EQ(cluster_->process("n1").wait(), 0);

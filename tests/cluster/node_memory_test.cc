@@ -19,7 +19,6 @@ TEST(NodeMemory, SmallestNodeLimitsTheCatalogUntilObjectsAreDeleted) {
   cluster.start("n1");
   cluster.start("n2", {"TEST_MEMORY=96MiB"});
   cluster.start("r1");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = cluster.connect();
   Admin& admin = connection.admin();
   ASSERT_TRUE(admin.declare_queue("bound"));
@@ -47,7 +46,6 @@ TEST(NodeMemory, AutomaticLimitAndProducerWindowReachTheNode) {
   TestCluster cluster(
       {.nodes = 1, .yaml = "memory_limit: auto\ntimeouts: {producer_deduplication: 1s}\n"});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = cluster.connect();
   const auto cgroup = cgroup_memory_limit();
   EXPECT_EQ(cluster_status(connection.admin())->nodes().at(0).memory_limit(),

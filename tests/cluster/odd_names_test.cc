@@ -58,7 +58,6 @@ class OddNames : public testing::Test {
  protected:
   void start() {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     connection_.emplace(cluster_.connect());
   }
   void restart_by(int signal) {
@@ -68,7 +67,6 @@ class OddNames : public testing::Test {
       cluster_.process(id).wait();
     }
     for (const std::string& id : cluster_.node_ids()) cluster_.start(id);
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     connection_.emplace(cluster_.connect());
   }
   client::Admin& admin() { return connection_->admin(); }

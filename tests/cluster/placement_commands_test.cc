@@ -22,7 +22,6 @@ class PlacementCommands : public testing::Test {
 
   void SetUp() override {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     ASSERT_TRUE(cluster_.succeeds({"rebalance", "--apply", "--wait"}));
   }
 
@@ -78,7 +77,7 @@ TEST_F(PlacementCommands, RefusalsGiveTheReasonAndChangeNothing) {
 TEST_F(PlacementCommands, RebalanceFillsAnAddedNode) {
   cluster_.configure("n3");
   const auto adding = begin({"node", "add", "n3", cluster_.endpoint("n3"), "--wait"}, "waiting");
-  cluster_.start("n3");
+  cluster_.launch("n3");
   ASSERT_EQ(adding->wait(kLong), 0) << adding->stderr_text();
   expect({"rebalance", "--dry-run"}, 0, "move 2 shards");
   expect({"node", "drain", "n1", "--dry-run"}, 0, "move 3 shards");
@@ -127,7 +126,7 @@ TEST_F(PlacementCommands, StatusShowsAShardThatItsRunningNodeLacks) {
   cluster_.kill("n2");
   std::filesystem::remove_all(cluster_.data_dir("n2"));
   ASSERT_TRUE(cluster_.succeeds({"restore", old_copy, cluster_.data_dir("n2")}));
-  cluster_.start("n2");
+  cluster_.launch("n2");
   EXPECT_TRUE(eventually([&] {
     const CommandResult result = cluster_.run({"status"});
     return result.code == 1 && result.out.find("1 of them DOWN") != std::string::npos;
@@ -141,7 +140,6 @@ TEST_F(PlacementCommands, ADrainOutlastsTheCommandAndAllProcesses) {
   const auto waiting = begin({"node", "drain", queue.node, "--wait"}, "FROM");
   for (const char* id : {"r1", "n1", "n2"}) cluster_.kill(id);
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   expect({"node", "list"}, 0, "draining");
   EXPECT_EQ(status().shards()[queue.shard].placement().move().bytes_per_second(), 1024u);
   expect({"node", "drain", queue.node, "--rate", "0"}, 0, "background");

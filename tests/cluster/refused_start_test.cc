@@ -54,7 +54,6 @@ TEST(RefusedStart, LeavesTheDirectoryUnchanged) {
   options.yaml = kSmallFiles;
   TestCluster cluster(options);
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   ConnectionOptions client_options = cluster.connection_options();
   client_options.full_timeout = kLong;
   Connection connection = Connection::open(client_options).value();
@@ -62,7 +61,6 @@ TEST(RefusedStart, LeavesTheDirectoryUnchanged) {
   ASSERT_TRUE(fill(connection, "q", kMessagesBeforeDamage / 2));
   ASSERT_EQ(cluster.process("n1").terminate(), 0);
   cluster.start("n1");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   ASSERT_TRUE(fill(connection, "q", kMessagesBeforeDamage / 2));
   cluster.kill("n1");
 
@@ -80,7 +78,7 @@ TEST(RefusedStart, LeavesTheDirectoryUnchanged) {
     for (std::size_t i = at; i < at + bytes; ++i) damaged[i] = static_cast<char>(damaged[i] ^ 0x10);
     put(path, damaged);
     const auto before = bytes_below(data);
-    cluster.start("n1");
+    cluster.launch("n1");
     EXPECT_EQ(cluster.process("n1").wait(), 71) << path << cluster.process("n1").stderr_text();
     EXPECT_EQ(difference(before, bytes_below(data)), "");
     put(path, intact.at(path));
@@ -92,7 +90,7 @@ TEST(RefusedStart, LeavesTheDirectoryUnchanged) {
   ASSERT_TRUE(intact.contains(data + "/catalog.db-wal"));
   put(data + "/catalog.db", "");
   const auto cut = bytes_below(data);
-  cluster.start("n1");
+  cluster.launch("n1");
   EXPECT_EQ(cluster.process("n1").wait(), 71) << cluster.process("n1").stderr_text();
   EXPECT_EQ(difference(cut, bytes_below(data)), "");
   put(data + "/catalog.db", intact.at(data + "/catalog.db"));
@@ -102,7 +100,6 @@ TEST(RefusedStart, LeavesTheDirectoryUnchanged) {
   EXPECT_EQ(difference(intact, bytes_below(data)), "");
 
   cluster.start("n1");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   EXPECT_NE(difference(intact, bytes_below(data)), "");
   const auto status = connection.admin().queue_status("q");
   ASSERT_TRUE(status) << status.error().to_string();
@@ -113,7 +110,6 @@ TEST(RefusedStart, LeavesTheDirectoryUnchanged) {
 TEST(RefusedStart, BeforeTheFirstCheckpointCanBeRepaired) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 2});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = cluster.connect();
   MessageHeader header;
   for (const char* const name : {"a", "b", "c"}) {
@@ -133,13 +129,12 @@ TEST(RefusedStart, BeforeTheFirstCheckpointCanBeRepaired) {
   ASSERT_NE(at, std::string::npos);
   damaged[at] ^= 0x10;
   put(log, damaged);
-  cluster.start("n1");
+  cluster.launch("n1");
   EXPECT_EQ(cluster.process("n1").wait(), 71) << cluster.process("n1").stderr_text();
 
   Process repair("segue", {"check", data, "--repair"});
   EXPECT_EQ(repair.wait(kLong), 4) << repair.stdout_text() << repair.stderr_text();
   cluster.start("n1");
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   std::uint64_t ready = 0;
   for (const char* const name : {"a", "b", "c"}) {
     ready += connection.admin().queue_status(name)->ready;

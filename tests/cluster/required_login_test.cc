@@ -41,7 +41,7 @@ TEST_F(RequiredLogin, ACatalogWithoutUsersAdmitsNobody) {
 
 TEST_F(RequiredLogin, TheFirstAdministratorIsCreatedOnlyWithoutUsers) {
   const std::string file = cluster_.directory() + "/secret";
-  cluster_.start("n1", {"SEGUE_ADMIN_PASSWORD_FILE=" + file});
+  cluster_.launch("n1", {"SEGUE_ADMIN_PASSWORD_FILE=" + file});
   EXPECT_EQ(cluster_.process("n1").wait(kLong), 78);
   std::ofstream(file) << "first\n";
   start({"SEGUE_ADMIN_PASSWORD_FILE=" + file});

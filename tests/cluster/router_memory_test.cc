@@ -21,7 +21,6 @@ class SmallRouter : public testing::Test {
     yaml.insert(yaml.find("nodes:"), "    memory_limit: 96MiB\n");
     std::ofstream(cluster_.config()) << yaml;
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     ASSERT_TRUE(cluster_.connect().admin().declare_queue("q"));
   }
   void TearDown() override {

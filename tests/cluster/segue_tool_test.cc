@@ -98,7 +98,6 @@ TEST_F(SegueToolDefaults, RoundTripsAFileByteForByte) {
 TEST(SegueConsume, CountFailsIfConsumedMessagesWillBeRedelivered) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 2});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const std::vector<std::string> environment{"SEGUE_ROUTER=" + cluster.endpoint("r1")};
   client::Connection connection = cluster.connect();
   ASSERT_TRUE(connection.admin().declare_queue("q"));
@@ -167,7 +166,6 @@ TEST_F(SegueTool, ReportsWhetherACommandChangedAnything) {
 TEST(SegueToolOutage, ReportsStallsAndRecovery) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 4});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const std::string use = "SEGUE_ROUTER=" + cluster.endpoint("r1");
   ASSERT_EQ(Process("segue", {"queue", "declare", "q"}, {use}).wait(), 0);
   cluster.kill("n1");
@@ -214,7 +212,6 @@ TEST(SegueToolOutage, ReportsARouterWithoutNodes) {
 TEST(SegueToolOutage, GetReportsThatTheQueuesNodeIsDown) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 1});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const std::string use = "SEGUE_ROUTER=" + cluster.endpoint("r1");
   ASSERT_EQ(Process("segue", {"queue", "declare", "q"}, {use}).wait(), 0);
   cluster.kill("n1");
@@ -504,7 +501,6 @@ TEST_F(SegueTool, PrintsClusterStatusAsTextAndJson) {
 TEST_F(SegueTool, DeleteReportsAnUnknownCountWhileTheNodeIsDown) {
   TestCluster cluster({.nodes = 2});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   auto connection = cluster.connect();
   std::string queue = "q";
   while (connection.admin().declare_queue(queue).value().node != "n2") queue += "q";
@@ -530,7 +526,6 @@ TEST_F(SegueTool, StatusFailsWhileAnotherRouterIsDown) {
 TEST_F(SegueTool, StatusShowsAKilledNodeImmediately) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 8, .yaml = kSlowLinks});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const Words status = {"status", "--router", cluster.endpoint("r1")};
   ASSERT_EQ(run(status).code, 0);
   cluster.kill("n1");
@@ -548,7 +543,6 @@ TEST_F(SegueTool, StatusShowsAKilledNodeImmediately) {
 TEST_F(SegueTool, StatusShowsWhyANodeRefusesTheRouter) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 8});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   cluster.kill("n2");
   const std::string other_config = cluster.directory() + "/other.yaml";
   std::ofstream(other_config) << fmt::format(

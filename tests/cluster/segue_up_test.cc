@@ -11,7 +11,6 @@ namespace {
 class SegueUp : public testing::Test {
  protected:
   SegueUp() : other_({.routers = 1, .nodes = 1, .shards = 2}) { other_.start_all(); }
-  void SetUp() override { ASSERT_TRUE(other_.wait_ready()) << other_.logs(); }
 
   // Writes a one-node configuration and returns its path.
   std::string config(const std::string& router, const std::string& data_dir) const {

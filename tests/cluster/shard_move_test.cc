@@ -29,7 +29,6 @@ class ShardMoveProcesses : public testing::Test {
 
   void SetUp() override {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     ConnectionOptions options = cluster_.connection_options();
     options.full_timeout = kLong;
     connection_.emplace(Connection::open(options).value());
@@ -90,7 +89,7 @@ class ShardMoveProcesses : public testing::Test {
 
   void restart(const std::string& id) {
     cluster_.kill(id);
-    cluster_.start(id);
+    cluster_.launch(id);
     ASSERT_TRUE(cluster_.process(id).wait_for_stderr("node_ready"));
   }
   std::string backup_path() const { return cluster_.directory() + "/backup"; }
@@ -99,7 +98,7 @@ class ShardMoveProcesses : public testing::Test {
     std::filesystem::remove_all(cluster_.data_dir(node));
     ASSERT_TRUE(
         cluster_.succeeds({"restore", backup_path() + "/" + node, cluster_.data_dir(node)}));
-    cluster_.start(node);
+    cluster_.launch(node);
     ASSERT_TRUE(cluster_.process(node).wait_for_stderr("node_ready"));
   }
 
@@ -188,7 +187,7 @@ TEST_F(ShardMoveProcesses, ReturnsToANodeWhoseWalHasRecordsOfTheOldCopy) {
   for (const char* const node : {"n2", "n3"}) {
     cluster_.kill(node);
     EXPECT_TRUE(cluster_.succeeds({"check", cluster_.data_dir(node)}));
-    cluster_.start(node);
+    cluster_.launch(node);
   }
   ASSERT_NO_FATAL_FAILURE(use_shard());
   EXPECT_TRUE(arrives_at("n2"));
@@ -250,7 +249,6 @@ TEST_F(ShardMoveProcesses, ARestoredSourceDoesNotServeItsOldCopy) {
   ASSERT_NO_FATAL_FAILURE(publish(10));
 
   cluster_.start("n1");
-  ASSERT_TRUE(cluster_.wait_ready());
   ASSERT_TRUE(arrives_at("n3"));
   EXPECT_TRUE(cluster_.process("n2").wait_for_stderr("shard_dropped"));
   expect_all_messages(queue_);

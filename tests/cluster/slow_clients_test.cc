@@ -23,7 +23,6 @@ class SlowClients : public testing::Test {
 
   void SetUp() override {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     auto options = cluster_.connection_options("filler");
     options.full_timeout = std::chrono::seconds(60);
     options.max_in_flight_messages = 10'000;

@@ -58,7 +58,6 @@ class SlowLinks : public testing::Test {
   /// Pauses a process while a consumer holds a message from a queue with every kind of limit.
   void expect_nothing_lost_in_pause_of(const std::string& id) {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     client::Connection connection = cluster_.connect();
     declare(connection, "q",
             {{"x-expires", 1400}, {"x-delivery-limit", 0}, {"x-consumer-timeout", 2800}});
@@ -78,7 +77,6 @@ class SlowLinks : public testing::Test {
   /// be lost if that counted as a failed delivery or as the consumer leaving.
   void expect_redelivery_after(const std::function<void()>& interrupt) {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     client::Connection connection = connect_to(cluster_.endpoint("r1"));
     client::QueueOptions options;
     options.auto_delete = true;
@@ -103,7 +101,6 @@ class SlowLinks : public testing::Test {
 
 TEST_F(SlowLinks, AClientLinkCarriesAMessageThatOutlastsEveryTimeout) {
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   const SlowRelay relay(cluster_.endpoint("r1"));
   expect_round_trip(relay.endpoint());
 }
@@ -115,7 +112,6 @@ TEST_F(SlowLinks, ANodeLinkCarriesAMessageThatOutlastsEveryTimeout) {
   config.insert(config.find(node), relay.endpoint() + "\n    listen: ");
   std::ofstream(cluster_.config()) << config;
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   const int connections = relay.connections();
   expect_round_trip(cluster_.endpoint("r1"));
   EXPECT_EQ(relay.connections(), connections) << cluster_.logs();
@@ -123,7 +119,6 @@ TEST_F(SlowLinks, ANodeLinkCarriesAMessageThatOutlastsEveryTimeout) {
 
 TEST_F(SlowLinks, AnIdleConsumeWaitsForAMessageThatIsStillArriving) {
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   const std::string body(2 * SlowRelay::kBytesPerSecond, 'x');
   client::Connection connection = cluster_.connect();
   ASSERT_TRUE(connection.admin().declare_queue("q"));
@@ -161,7 +156,6 @@ TEST_F(SlowLinks, ARouterRestartDeletesNothing) {
 
 TEST_F(SlowLinks, AutomaticDeletionsAreLogged) {
   cluster_.start_all();
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   client::Connection connection = cluster_.connect();
   declare(connection, "unused", {{"x-expires", 1}});
   EXPECT_TRUE(cluster_.process("n1").wait_for_stderr("queue_auto_deleted queue=unused"));
@@ -181,7 +175,7 @@ TEST_F(SlowLinks, AnUnreadLogDoesNotStallAServer) {
   cluster_.start("n1");
   Process router("/bin/sh", {"-c", R"(exec "$0" --config "$1" --id r1 2>&1)",
                              std::string(SEGUE_BIN_DIR) + "/segue-router", cluster_.config()});
-  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  ASSERT_TRUE(cluster_.wait_ready({"r1"})) << cluster_.logs();
   client::Connection connection = cluster_.connect();
   client::QueueOptions exclusive;
   exclusive.exclusive = true;

@@ -5,6 +5,7 @@
 #include <csignal>
 #include <cstdint>
 #include <fstream>
+#include <regex>
 #include <string>
 
 #include "tests/fakes/eventually.h"
@@ -30,9 +31,12 @@ bool handles_sigterm(pid_t pid) {
 TEST(StoppedStart, ExitsImmediately) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 1});
   cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   // The second node stays in startup for several seconds, waiting for the directory lock.
-  Process second("segue-node", {"--config", cluster.config(), "--id", "n1", "--log-level", "info"});
+  const TempDir dir;
+  const std::string config = dir.write(
+      "no-metrics.yaml",
+      std::regex_replace(file_contents(cluster.config()), std::regex(" *metrics_listen.*\n"), ""));
+  Process second("segue-node", {"--config", config, "--id", "n1", "--log-level", "info"});
   ASSERT_TRUE(eventually([&] { return handles_sigterm(second.pid()); })) << second.stderr_text();
   EXPECT_EQ(second.terminate(), 0) << second.stderr_text();
   EXPECT_NE(second.stderr_text().find("event=startup_interrupted"), std::string::npos)

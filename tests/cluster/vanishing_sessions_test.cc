@@ -23,7 +23,6 @@ class VanishingSessions : public testing::Test {
 
   void SetUp() override {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     watcher_.emplace(cluster_.connect("watcher"));
     ASSERT_TRUE(watcher_->admin().declare_queue("left"));
   }
@@ -126,7 +125,7 @@ TEST_F(VanishingSessions, RouterRaisesItsSoftDescriptorLimit) {
   cluster_.kill("r1");
   Process router("/bin/sh", {"-c", "ulimit -Sn 64 && exec \"$0\" --config \"$1\" --id r1",
                              std::string(SEGUE_BIN_DIR) + "/segue-router", cluster_.config()});
-  ASSERT_TRUE(cluster_.wait_ready()) << router.stderr_text();
+  ASSERT_TRUE(cluster_.wait_ready({"r1"})) << router.stderr_text();
   std::deque<ZmtpClient> present;
   for (std::uint64_t i = 1; i <= 200; ++i) {
     ASSERT_TRUE(present.emplace_back(cluster_.endpoint("r1"), i).open()) << i;

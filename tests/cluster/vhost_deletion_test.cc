@@ -28,7 +28,6 @@ class VhostDeletion : public testing::Test {
     start_leader();
     cluster_.start("n2");
     cluster_.start("r1");
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   }
   void start_leader() {
     cluster_.start("n1", preload(SEGUE_FAILING_SYNC, "SEGUE_TEST_WRITE_KILLS=" + control_file_));
@@ -101,7 +100,6 @@ TEST_F(VhostDeletion, ResumesAfterTheLeaderIsKilled) {
     kill_during_deletion();
     start_leader();
     cluster_.start("r1");
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     bool answered = false;
     ASSERT_TRUE(eventually([&] { return !find(admin, "shop", &answered) && answered; }, kLong))
         << cluster_.logs();

@@ -245,7 +245,7 @@ Outcome Driver::perform(const Restart& op) {
   }
   for (const std::string& id : ids) cluster.kill(id);
   for (const int session : {0, 1}) close(session);
-  for (const std::string& id : ids) cluster.start(id);
+  for (const std::string& id : ids) cluster.launch(id);
   if (!cluster.wait_ready()) return {{ErrorCode::kShardUnavailable}, {}, {}};
   for (const int session : {0, 1}) open(session);
   return {};

@@ -7,7 +7,6 @@ namespace segue::conformance {
 
 bool SharedCluster::start() {
   cluster_.start_all();
-  if (!cluster_.wait_ready()) return false;
   connection_ = std::make_unique<client::Connection>(connect("arena"));
   for (int i = 0; queues_.size() < cluster_.node_ids().size(); ++i) {
     const std::string name = "arena-" + std::to_string(i);

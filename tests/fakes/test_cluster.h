@@ -12,11 +12,15 @@
 #include <memory>
 #include <optional>
 #include <random>
+#include <set>
+#include <span>
 #include <sstream>
+#include <stdexcept>
 #include <string>
 #include <vector>
 
 #include "client/operator_calls.h"
+#include "common/http_client/http_client.h"
 #include "segue/client.h"
 #include "tests/fakes/environment.h"
 #include "tests/fakes/eventually.h"
@@ -152,8 +156,9 @@ class TestCluster {
     return endpoints;
   }
 
-  /// Starts a router or node. `environment` lists additional "NAME=value" entries.
-  void start(const std::string& id, const std::vector<std::string>& environment = {}) {
+  /// Starts a router or node, and does not wait for it. `environment` lists additional "NAME=value"
+  /// entries.
+  void launch(const std::string& id, const std::vector<std::string>& environment = {}) {
     if (options_.single_process) {
       if (processes_.empty() || !process(id).running()) {
         processes_["r1"] = std::make_unique<Process>(
@@ -165,9 +170,18 @@ class TestCluster {
     processes_[id] = std::make_unique<Process>(
         program, std::vector<std::string>{"--config", config_, "--id", id}, environment);
   }
+  /// Like launch(). If all nodes are running then, also waits until the cluster is ready, and
+  /// throws if that fails, which ends the test.
+  void start(const std::string& id, const std::vector<std::string>& environment = {}) {
+    launch(id, environment);
+    const auto runs = [this](const std::string& node) { return is_running(node); };
+    if (std::ranges::all_of(node_ids_, runs) && !wait_ready())
+      throw std::runtime_error("the cluster is not ready after the start of " + id + "\n" + logs());
+  }
   void start_all() {
-    for (const std::string& id : node_ids_) start(id);
-    for (const std::string& id : router_ids_) start(id);
+    const std::vector<std::string> ids = all_ids();
+    for (const std::string& id : std::span(ids).first(ids.size() - 1)) launch(id);
+    start(ids.back());
   }
   /// Sends SIGKILL and waits for the exit. Fails the test if the process had already exited.
   void kill(const std::string& id) {
@@ -175,9 +189,7 @@ class TestCluster {
     process.kill_now();
     EXPECT_EQ(process.wait(), 128 + SIGKILL) << id << " had ended: " << process.stderr_text();
   }
-  Process& process(const std::string& id) {
-    return *processes_.at(options_.single_process && id == "n1" ? "r1" : id);
-  }
+  Process& process(const std::string& id) { return *processes_.at(process_id(id)); }
   /// Returns the ids of processes that exited unexpectedly.
   std::vector<std::string> check() {
     std::vector<std::string> dead;
@@ -212,43 +224,20 @@ class TestCluster {
     return client::Connection::open(connection_options(name)).value();
   }
 
-  /// Waits until the first running router reports that the catalog, all shards and all running
-  /// member nodes are available. Returns false on timeout or if a process exits.
-  bool wait_ready(std::chrono::seconds timeout = std::chrono::seconds(60)) {
-    // Another router can start sooner. The test's clients would then connect to that one.
-    client::ConnectionOptions options = connection_options("probe");
-    const auto first = std::ranges::find_if(router_ids_, [&](const std::string& id) {
-      return processes_.contains(id) && processes_.at(id)->running();
-    });
-    if (first != router_ids_.end()) options.routers = {endpoint(*first)};
-    std::optional<client::Connection> probe;
+  /// Waits until the running processes are ready, as tests/README.md defines it. `own` lists the
+  /// routers and nodes that the test has started itself. Returns false on timeout or if a process
+  /// exits.
+  bool wait_ready(const std::set<std::string>& own = {}) {
+    std::set<std::string> running = own;
+    std::ranges::copy_if(all_ids(), std::inserter(running, running.end()),
+                         [this](const std::string& id) { return is_running(id); });
     bool exited = false;
     const auto ready_or_exited = [&] {
-      if (!probe) {
-        auto opened = client::Connection::open(options);
-        if (opened) probe.emplace(*std::move(opened));
-      }
-      if (probe) {
-        const auto status = cluster_status(probe->admin());
-        if (status) {
-          int available = 0;
-          for (const auto& shard : status->shards()) available += shard.available() ? 1 : 0;
-          // A node without shards can still be starting when all shards are available.
-          bool starting = false;
-          for (const auto& node : status->nodes()) {
-            const auto started = processes_.find(node.id());
-            starting |=
-                !node.connected() && started != processes_.end() && started->second->running();
-          }
-          if (status->catalog_available() && available == options_.shards && !starting) return true;
-        } else {
-          probe.reset();
-        }
-      }
       exited = !check().empty();
-      return exited;
+      return exited || std::ranges::all_of(
+                           running, [&](const std::string& id) { return is_ready(id, running); });
     };
-    return eventually(ready_or_exited, timeout) && !exited;
+    return eventually(ready_or_exited) && !exited;
   }
 
   /// Runs the `segue` tool against the first router.
@@ -304,6 +293,40 @@ class TestCluster {
   }
 
  private:
+  std::string process_id(const std::string& id) const {
+    return options_.single_process ? "r1" : id;
+  }
+  bool is_running(const std::string& id) const {
+    const auto found = processes_.find(process_id(id));
+    return found != processes_.end() && found->second->running();
+  }
+  bool is_ready(const std::string& id, const std::set<std::string>& running) const {
+    const auto get = [&](const char* path) {
+      return fetch_url(
+          fmt::format("http://127.0.0.1:{}{}", metrics_ports_.at(process_id(id)).number(), path),
+          {.timeout = kLong, .max_bytes = 64 << 20});
+    };
+    if (!get("/readyz")) return false;
+    if (id[0] != 'r') return true;
+    const auto metrics = get("/metrics");
+    if (!metrics) return false;
+    // Returns -1 if the router has no such series.
+    const auto value_of = [&](const char* name, const char* label, const std::string& text) {
+      const std::string series =
+          fmt::format(R"(segue_router_{}{{member="{}",{}="{}"}} )", name, id, label, text);
+      const std::size_t at = metrics->find(series);
+      return at == std::string::npos ? -1 : std::atoi(metrics->c_str() + at + series.size());
+    };
+    const auto lacks_link = [&](const std::string& node) {
+      return running.contains(node) && value_of("node_up", "node", node) == 0;
+    };
+    const auto is_stopped = [&](const std::string& router) { return !running.contains(router); };
+    return std::ranges::none_of(node_ids_, lacks_link) &&
+           value_of("shards", "state", "unavailable") == 0 &&
+           value_of("cluster_alarms", "alarm", "router_down") <=
+               std::ranges::count_if(router_ids_, is_stopped);
+  }
+
   void write_config() {
     std::string text = fmt::format("cluster: test\nshards: {}\nrouters:\n", options_.shards);
     for (const std::string& id : router_ids_) text += entry(id);
@@ -314,12 +337,14 @@ class TestCluster {
   }
   std::string entry(const std::string& id) {
     if (options_.tcp) ports_.try_emplace(id);
-    return "  - id: " + id + "\n    endpoint: " + endpoint(id) + "\n";
+    return fmt::format("  - id: {}\n    metrics_listen: 127.0.0.1:{}\n    endpoint: {}\n", id,
+                       metrics_ports_[id].number(), endpoint(id));
   }
 
   Options options_;
   TempDir dir_;
   std::map<std::string, ReservedPort> ports_;
+  std::map<std::string, ReservedPort> metrics_ports_;
   std::string config_;
   std::string settings_;  // the YAML that follows the routers and nodes
   std::vector<std::string> router_ids_;

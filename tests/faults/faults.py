@@ -86,7 +86,7 @@ def _leave_behind(bed, node):
 def _kill_while_behind(bed, victims):
     _leave_behind(bed, victims.third)
     bed.kill(victims.node)
-    bed.start(victims.third)
+    bed.start(victims.third, wait=False)
 
 
 def _shut_down(bed, victims):
@@ -95,7 +95,7 @@ def _shut_down(bed, victims):
     for node in bed.nodes:
         assert node == victims.third or bed.stop(node) == 0, f"{node} did not stop cleanly"
     for node in set(bed.nodes) - {victims.node}:
-        bed.start(node)
+        bed.start(node, wait=False)
 
 
 def _slow(inject, weight, slowness, unavoidable_delays=0):

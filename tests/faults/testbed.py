@@ -32,6 +32,7 @@ class Testbed(Cluster):
         self.network = Network(self.machines)
         for entry in self.config["nodes"] + self.config["routers"]:
             entry["endpoint"] = f"tcp://{self.network.address[entry['id']]}:5680"
+            entry["metrics_listen"] = f"{self.network.address[entry['id']]}:15692"
         self.amqp_addresses = [(self.network.address[name], 5672) for name in self.routers]
         for entry, (host, port) in zip(self.config["routers"], self.amqp_addresses):
             entry["amqp_listen"] = f"{host}:{port}"
@@ -91,13 +92,13 @@ class Testbed(Cluster):
             if name in self.processes:
                 self.resume(name)
             else:
-                self.start(name)
+                self.start(name, wait=False)
 
     def restart_relapsed_nodes(self):
         """Restarts each node that has been slow twice, because it would otherwise stay out for up to minutes."""
         for node in self.nodes:
             if self.log(node).count("event=node_slow ") > 1:
-                self.restart(node)
+                self.restart(node, wait=False)
 
     def check_processes(self):
         """Fails if a process has exited by itself."""

@@ -104,7 +104,7 @@ def run(directory, seed, rounds, nodes, kinds, slowness):
     """Returns the trial's result. The rounds stop at the first one from which the cluster does not recover."""
     bed = Testbed(directory / "cluster", nodes)
     bed.heal()
-    bed.wait_until_connected()
+    bed.wait_until_ready()
     shards = bed.wait_until_in_sync()
     queues = declare_queues(bed)
     history = directory / "history.ndjson"

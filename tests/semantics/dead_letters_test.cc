@@ -315,9 +315,9 @@ TEST_F(DeadLetters, Line28ArriveExactlyOnceAcrossNodeCrashes) {
     if (random() % 3 == 0) {
       const std::string other = node == "n1" ? last : "n1";
       cluster().kill(other);
-      cluster().start(other);
+      cluster().launch(other);
     }
-    cluster().start(node);
+    cluster().launch(node);
     publish_some(target);
     ASSERT_TRUE(cluster().check().empty()) << cluster().logs();
     ASSERT_TRUE(connection().publisher().wait_for_confirms(kLong)) << cluster().logs();
@@ -373,7 +373,6 @@ TEST_F(DeadLetters, Line28BacklogOnDiskIsForwardedWhenTheTargetHasRoom) {
     EXPECT_EQ(cluster().process(id).terminate(), 0);  // flushes the messages to segments
     cluster().start(id);
   }
-  ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   update("dead", {});
   wait_for_ready("dead", kMessages / 2);
   wait_for("q", [](const v1::QueueDescription& status) { return status.dead_lettering() == 0; });

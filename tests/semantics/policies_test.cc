@@ -175,7 +175,6 @@ TEST_F(QueuePolicies, Line34ANodeThatWasDownCatchesUp) {
   cluster().kill(follower);
   policy("p", ".", {{"max-length", 2}});
   cluster().start(follower);
-  ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   for (const auto& [node, name] : on) {
     for (const char* body : {"1", "2", "3"}) publish_routed("", name, body);
     wait_for_ready(name, 2);

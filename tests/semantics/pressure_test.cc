@@ -81,7 +81,6 @@ TEST_F(Pressure, Line35OnlyTheNodeWithoutDiskSpaceRejects) {
   publish_routed("", blocked.queue, "before");
   cluster().kill(other_node());
   cluster().start(other_node(), {"TEST_FREE_DISK_LIMIT=16TiB"});
-  ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   const PublishOutcome outcome = publish("", blocked.queue, "refused");
   EXPECT_FALSE(outcome.confirmed);
   EXPECT_EQ(outcome.error, ErrorCode::kShardBlocked);
@@ -101,7 +100,6 @@ TEST_F(Pressure, Line35OnlyTheNodeWithoutDiskSpaceRejects) {
   // above could reappear.
   ASSERT_EQ(cluster().process(other_node()).terminate(), 0) << cluster().logs();
   cluster().start(other_node());
-  ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   publish_routed("", blocked.queue, "after");
   EXPECT_EQ(take(blocked.queue), (Bodies{"after"}));
 }
@@ -136,7 +134,6 @@ TEST_F(Pressure, Line35MemoryLimitBlocksOneNodeUntilMessagesAreConsumed) {
   const std::string stuck = cluster().directory() + "/sync-waits";
   cluster().kill(other_node());
   cluster().start(other_node(), preload(SEGUE_FAILING_SYNC, "SEGUE_TEST_SYNC_WAITS=" + stuck));
-  ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   const int lock = ::open(stuck.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
   ASSERT_GE(lock, 0);
   ASSERT_EQ(::flock(lock, LOCK_EX), 0);

@@ -40,7 +40,6 @@ TEST_F(Priorities, Line30OrderSurvivesARestart) {
   const std::string node = admin().queue_status("q")->node;
   cluster().kill(node);
   cluster().start(node);
-  ASSERT_TRUE(cluster().wait_ready());
   const Bodies bodies = take("q");
   ASSERT_EQ(bodies.size(), 300u);
   for (int i = 0; i < 300; ++i) {

@@ -66,7 +66,6 @@ TEST_F(Semantics, Line02AConfirmNamesTheDurability) {
 
   for (const std::string& id : cluster().node_ids()) cluster().kill(id);
   for (const std::string& id : cluster().node_ids()) cluster().start(id);
-  ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   EXPECT_EQ(take("durable"), (Bodies{"m"}));
   EXPECT_EQ(take("interval"), (Bodies{"m"}));
   EXPECT_EQ(take("transient"), (Bodies{}));
@@ -103,7 +102,6 @@ TEST_F(Semantics, Line04AMessageToSeveralShardsIsConfirmedWhenAllHaveIt) {
   ASSERT_TRUE(connection().publisher().wait_for_confirms(kLong));
   for (const std::string& id : cluster().node_ids()) cluster().kill(id);
   for (const std::string& id : cluster().node_ids()) cluster().start(id);
-  ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   for (int i = 0; i < 10; ++i) {
     const Bodies bodies = take("q" + std::to_string(i));
     ASSERT_EQ(bodies.size(), 100u) << i;
@@ -187,7 +185,6 @@ TEST_F(ShortDeadline, Line05PublishToAnUnavailableShardTimesOut) {
   }
   EXPECT_EQ(take(leader_queue_), (Bodies{"late"}));
   cluster().start(other_node());
-  ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   publish_routed("both", "", "after");
   EXPECT_EQ(take(follower_queue_), (Bodies{"after"}));
   EXPECT_EQ(take(leader_queue_), (Bodies{"after"}));

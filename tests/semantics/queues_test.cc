@@ -57,7 +57,6 @@ TEST_F(Semantics, Line13AnUpdateChangesAQueueInPlace) {
   const std::string node = changed->node;
   cluster().kill(node);
   cluster().start(node);
-  ASSERT_TRUE(cluster().wait_ready());
   auto consumer = connection().subscribe("q");
   ASSERT_TRUE(consumer);
   const auto first = consumer->next(kLong);

@@ -22,7 +22,6 @@ class DirectReplyTo : public ::testing::Test {
 
   void SetUp() override {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     client_.emplace(connect("r1"));
     server_.emplace(connect("r2"));
     ASSERT_TRUE(server_->admin().declare_queue("requests"));

@@ -26,7 +26,6 @@ class TwoRouters : public ::testing::Test {
 
   void SetUp() override {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     one_.emplace(connect("r1"));
     other_.emplace(connect("r2"));
     load_ = std::thread([this] {

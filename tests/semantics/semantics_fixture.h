@@ -53,7 +53,6 @@ class Semantics : public ::testing::Test {
 
   void SetUp() override {
     cluster_.start_all();
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     connection_ = std::make_unique<Connection>(cluster_.connect());
     connection_->publisher().on_return(
         [this](const ReturnedMessage& returned) { returned_[returned.seq] = returned.body; });
@@ -174,7 +173,6 @@ class Semantics : public ::testing::Test {
   void crash_nodes() {
     for (const std::string& id : cluster().node_ids()) cluster().kill(id);
     for (const std::string& id : cluster().node_ids()) cluster().start(id);
-    ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   }
 
   /// Removes all ready messages from the queue and returns their bodies.

@@ -122,7 +122,6 @@ def test_a_stopping_router_returns_the_messages_that_it_removed(cluster):
         assert cluster.stop("r1") == 0
     assert [taker.result() for taker in takers] == [None] * 3
     cluster.start("r1")
-    cluster.wait_until_connected()
     assert cluster.get("queues/%2F/q")["messages"] == 20000 - len(taken)
 
 

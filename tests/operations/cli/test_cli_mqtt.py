@@ -134,7 +134,6 @@ def test_retained_messages_are_listed_and_removed(site):
     assert site.json("mqtt", "remove-retained", "fw/1.2/url")["outcome"] == "deleted"
     site.cluster.kill("n1")
     site.cluster.start("n1")
-    site.cluster.wait_until_connected()
     assert site.json("mqtt", "remove-retained", "fw/1.2/url")["outcome"] == "absent"
     site.cluster.api("DELETE", "mqtt/%2F/retained?topic=%24SYS%2Fx")
     site.cluster.api("DELETE", "mqtt/%2F/retained?topic=%24SYS%2Fx", status=404)

@@ -141,7 +141,7 @@ def test_a_restarted_leader_waits_for_the_routers(make_cluster):
     for relay in relays:
         relay.passing.clear()
     cluster.kill("n1")
-    cluster.start("n1")
+    cluster.start("n1", wait=False)
     eventually(lambda: cluster.log("r1").count("event=node_up node=n1 ") == 2)
     declare_and_bind(good, "q")
     publisher.publish("", exchange="amq.fanout")
@@ -202,12 +202,12 @@ def test_a_node_that_was_paused_does_not_report_its_old_catalog(make_cluster):
     channel.ready(queue)  # reaches n2 after the router has reported its catalog index
     cluster.pause("n2")
     wait_for(cluster, "segue_router_node_up", 0, "r1", node="n2")
-    cluster.start("n1")
+    cluster.start("n1", wait=False)
     wait_for(cluster, "segue_router_node_up", 1, "r1", node="n1")
     channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
     cluster.kill("n1"), cluster.kill("r1")
     cluster.resume("n2")
-    cluster.start("r1")
+    cluster.start("r1", wait=False)
     publisher = eventually(lambda: "event=node_up node=n2 " in cluster.log("r1") and open_channel(cluster, "r1"))
     publisher.publish("", exchange="amq.fanout")
     assert await_confirms(publisher, 1) == 0

@@ -55,7 +55,7 @@ def test_new_queues_follow_the_nodes_and_old_ones_stay(make_cluster):
     cluster.config["nodes"].append({"id": "n4", "endpoint": cluster.endpoint("n1") + "-4"})
     cluster.config["shards"] = 16
     cluster.write_config()
-    cluster.start("n4")
+    cluster.start("n4", wait=False)
     cluster.segue("cluster", "apply", cluster.config_file, "--wait")
     cluster.segue("rebalance", "--apply", "--wait")
     assert homes_of(first_shards) == ["n1", "n2", "n3"]

@@ -97,7 +97,7 @@ def test_members_stop_at_an_unknown_catalog_change_and_keep_their_data(cluster, 
 def test_a_new_node_stops_at_an_unknown_catalog_change(make_cluster):
     cluster = make_cluster(start=False)
     with imitate_node(cluster.endpoint("n1"), newer_leader(snapshot=True)):
-        cluster.start("n2")
+        cluster.start("n2", wait=False)
         assert_stops(cluster, "n2")
 
 

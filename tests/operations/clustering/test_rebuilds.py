@@ -20,7 +20,7 @@ def test_an_interrupted_rebuild_shows_its_progress_and_continues(make_cluster):
     leader = cluster.shards()[shard]["node"]
     target = "n3" if leader != "n3" else "n2"
     cluster.wipe(target)
-    cluster.start(target)
+    cluster.start(target, wait=False)
 
     def replica():
         return next(one for one in cluster.shards()[shard]["replicas"] if one["node"] == target)
@@ -32,7 +32,7 @@ def test_an_interrupted_rebuild_shows_its_progress_and_continues(make_cluster):
     eventually(lambda: any(one.get("seconds_left") for one in cluster.get("shards")[shard]["replicas"]))
 
     cluster.kill(target)
-    cluster.start(target)
+    cluster.start(target, wait=False)
     cluster.wait_for_log(leader, rf"event=rebuild_started shard={shard} .*staged_bytes=\d{{7}}")
 
     cluster.config["replication"]["recovery_bytes_per_second"] = "0"
@@ -41,7 +41,7 @@ def test_an_interrupted_rebuild_shows_its_progress_and_continues(make_cluster):
     for node in sources:
         cluster.kill(node)
     for node in sources:
-        cluster.start(node)
+        cluster.start(node, wait=False)
     cluster.wait_until_in_sync()
     assert not list(cluster.data_dir(target).glob("shards/*/incoming"))
     assert cluster.segue("consume", queue, "--count", 100) == LINES
@@ -112,7 +112,7 @@ def test_the_cluster_can_go_back_to_a_node_that_has_later_queues(replicated):
     replicated.wait_for_log("r1", "event=node_up")
     eventually(lambda: status(replicated)["nodes"][-1].get("set_aside_shards"))
     eventually(lambda: outcome(replicated, "shard", "force-leader", "all", "n3", "--yes")[0] == 0)
-    replicated.start("n1")
-    replicated.start("n2")
+    replicated.start("n1", wait=False)
+    replicated.start("n2", wait=False)
     wait_until_healthy(replicated)
     assert replicated.segue("consume", "later9", "--count", 2) == "later\nlast\n"

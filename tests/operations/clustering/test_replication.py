@@ -192,7 +192,7 @@ def test_a_directory_from_before_the_conversion_waits_for_etcd_and_does_not_lead
     cluster.etcd.kill()
     cluster.wipe("n1")
     shutil.copytree(image, cluster.data_dir("n1"))
-    cluster.start("n1")
+    cluster.start("n1", wait=False)
     cluster.wait_for_log("n1", "event=etcd_unreachable ")
     cluster.etcd.start()
     cluster.wait_for_log("n1", "event=joining_replicated_cluster ")
@@ -418,7 +418,7 @@ class DamagedQueue(Queues):
 
     def start_all(self):
         for node in NODES:
-            self.cluster.start(node)
+            self.cluster.start(node, wait=False)
         for node in NODES:
             self.cluster.wait_for_log(node, "event=node_ready ")
         self.cluster.wait_until_in_sync()
@@ -535,7 +535,7 @@ def test_etcd_with_tls_and_credentials(make):
     cluster.configure_replication(3, secure=True)
     cluster.config["replication"]["etcd"]["password"] = "not-the-password"
     cluster.write_config()
-    cluster.start("n1")
+    cluster.start("n1", wait=False)
     cluster.wait_for_log("n1", "event=etcd_unreachable .*(authentication|password)")
     assert "not-the-password" not in cluster.log("n1")
     cluster.kill("n1")

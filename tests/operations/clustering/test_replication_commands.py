@@ -146,8 +146,7 @@ def test_a_backup_of_all_nodes_can_be_restored(replicated):
     replicated.etcd.start()
     replicated.segue("restore", backup, replicated.directory / "data")
     for name in names:
-        replicated.start(name)
-    replicated.wait_until_connected()
+        replicated.start(name, wait=False)
     eventually(lambda: "cluster recover" in outcome(replicated, "status")[1])
     replicated.segue("cluster", "recover")
     replicated.wait_until_in_sync()

@@ -85,8 +85,8 @@ def test_a_node_is_ready_only_while_it_is_in_sync(replicated):
     wait_for_readiness(cluster, "n3", "waiting for etcd")
     cluster.etcd.start()
     wait_for_readiness(cluster, "n3", "catching up: 4 replicas")
-    cluster.start("n1")
-    cluster.start("n2")
+    cluster.start("n1", wait=False)
+    cluster.start("n2", wait=False)
     for node in NODES:
         wait_for_readiness(cluster, node, "ok")
     wait_for_alarms(cluster)

@@ -37,7 +37,7 @@ def empty_all_volumes(cluster):
         cluster.kill(node)
     shutil.rmtree(cluster.directory / "data")
     for node in NODES:
-        cluster.start(node)
+        cluster.start(node, wait=False)
 
 
 def test_a_router_that_starts_without_a_catalog_leader_checks_logins_and_allows_the_repair(replicated):
@@ -68,7 +68,7 @@ def test_empty_volumes_are_explained_and_the_advice_works(replicated):
     assert "no copy of the catalog" in refusal(replicated, "shard", "force-leader", 0, "n1", "--yes")
     eventually(lambda: b"this node has no data" in fetch(replicated.address("n1", "metrics"), "GET", "/readyz").body)
 
-    replicated.restart("r1")
+    replicated.restart("r1", wait=False)
     wait_until_all_report(replicated)
     code, output = wait_for_output(replicated, "No shard is served: " + EMPTY, "status")
     assert code == 1 and "4 shards, 4 of them DOWN" in output, output
@@ -93,6 +93,6 @@ def test_a_router_that_requires_logins_only_names_the_problem(make_cluster, monk
     cluster.login = ("admin", "the password")
     cluster.start_all()
     empty_all_volumes(cluster)
-    cluster.restart("r1")
+    cluster.restart("r1", wait=False)
     code, output = wait_for_output(cluster, EMPTY, "status", "--timeout", "3s")
     assert code == 69 and "n1" not in output, output

@@ -149,10 +149,10 @@ def test_a_name_with_both_families_reaches_an_ipv4_listener(machine, make_cluste
     cluster.start_all()
     cluster.config["nodes"].append(added)
     cluster.write_config()
-    cluster.start("n2")
+    cluster.start("n2", wait=False)
     eventually(lambda: accepts(V4, 7002))
     machine.run(BIN / "segue", "cluster", "apply", cluster.config_file, SEGUE_ROUTER="both:7000")
-    cluster.wait_until_connected()
+    cluster.wait_until_ready()
 
 
 def test_an_ipv4_peer_keeps_its_plain_address(machine, make_cluster):

@@ -112,11 +112,11 @@ def test_an_invalid_file_changes_nothing(cluster, broken, reason):
 def test_a_signal_during_startup_is_handled_afterwards(make_cluster):
     cluster = make_cluster(start=False)
     # A new node cannot finish starting before it has reached the catalog leader.
-    cluster.start("n2")
+    cluster.start("n2", wait=False)
     node = cluster.processes["n2"]
     eventually(lambda: len(os.listdir(f"/proc/{node.pid}/task")) > 1)
     node.send_signal(signal.SIGHUP)
-    cluster.start("n1")
+    cluster.start("n1", wait=False)
     cluster.wait_for_log("n2", r"(?s)event=node_ready.*event=config_reloaded")
 
 
@@ -198,7 +198,7 @@ def test_cluster_key_rotation_loses_nothing(make_cluster, tmp_path):
     cluster.config["security"]["cluster_key_file"] = old
     cluster.write_config()
     cluster.stop("r1")
-    cluster.start("r1")
+    cluster.start("r1", wait=False)
     cluster.wait_for_log("r1", "failed the handshake")
 
 

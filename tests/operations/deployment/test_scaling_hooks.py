@@ -27,7 +27,7 @@ class Release:
         cluster.config["nodes"] = self.nodes
         cluster.write_config()
         for name in "n-3", "n-4":
-            cluster.start(name)
+            cluster.start(name, wait=False)
 
     def run(self, stage, replicas):
         script = (SOURCE / "deploy/helm/segue/scale.sh").read_text()
@@ -66,7 +66,7 @@ def test_nodes_leave_and_return_with_their_old_data(make_cluster, tmp_path, repl
         for name in ("n-3", "n-4") if count == 3 else ():
             assert cluster.processes[name].wait(TIMEOUT) == 0
             (cluster.data_dir(name) / "quarantine").touch()
-            cluster.start(name)
+            cluster.start(name, wait=False)
     assert (cluster.data_dir("n-4") / "quarantine").exists()
     assert [cluster.segue("consume", queue, "--count", "3", "--ack") for queue in queues] == [sent] * len(queues)
 

@@ -303,7 +303,7 @@ def test_grows_into_a_cluster_with_its_messages(make_server, make_cluster):
     # As in a real cluster, the node also gets a new endpoint.
     cluster = make_cluster(start=False, kind=Cluster, nodes=2, settings={"storage": server.config["storage"]})
     for name in "n1", "r1", "n2":
-        cluster.start(name)
+        cluster.start(name, wait=False)
     cluster.wait_for_log("r1", "event=node_up node=n1 ")
     cluster.segue("cluster", "apply", cluster.config_file, "--wait")
     assert {shard["node"] for shard in cluster.shards()} == {"n1", "n2"}

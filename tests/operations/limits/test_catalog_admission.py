@@ -79,7 +79,6 @@ def test_a_queue_above_the_limit_restarts_and_merges(make_cluster):
     assert accepts(channel, "q", b"kept")
     cluster.api("PUT", "vhosts/v", {"limits": {"max-queues": 1}})
     cluster.restart("n1")
-    cluster.wait_until_connected()
     channel = reconnect(cluster)
     channel.declare("q")
     set_policy(cluster, {"partitions": 4})

@@ -256,7 +256,6 @@ def test_user_limits_are_stored_and_exported(limited_user, tmp_path):
     cluster.api("PUT", "user-limits/nobody/max-channels", {"value": 5}, status=400)
     for name in ("n1", "r1"):
         cluster.restart(name)
-    cluster.wait_until_connected()
     limits = [{"user": "u", "value": {"max-connections": 1, "max-channels": 5}}]
     assert cluster.get("user-limits") == cluster.get("user-limits/u") == limits
     assert cluster.get("definitions")["users"][1]["limits"] == limits[0]["value"]

@@ -147,7 +147,6 @@ def test_a_node_that_missed_changes_loads_a_snapshot_beside_its_catalog(make_clu
     cluster.restart("n1")  # which empties its cache of recent changes
     cluster.start("n2")
     cluster.wait_for_log("n2", "event=catalog_replaced")
-    cluster.wait_until_connected()
     channel = open_channel(cluster)
     channel.call(spec.Confirm.Select())
     for number, name in enumerate(missed):

@@ -141,7 +141,6 @@ def test_a_crash_loses_nothing_and_duplicates_at_most_one_window(source, target,
         broker.kill("r1")
         process.send_signal(signal.SIGCONT)
         broker.start("r1")
-        broker.wait_until_connected()
     eventually(lambda: length(source, "q") == 0)
     received = bodies_in(target, "q")
     assert set(received) == set(sent) and len(received) <= len(sent) + 20
@@ -156,7 +155,6 @@ def test_a_queue_that_is_empty_after_a_reconnect_gets_time_to_recover(source, ta
     eventually(lambda: length(target, "q") > 0)
     pause_process(process)
     source.restart("r1")
-    source.wait_until_connected()
     # A quorum queue of RabbitMQ counts as empty until it has recovered.
     channel = open_channel(source)
     channel.call(spec.Queue.Delete(queue="q"))

@@ -297,7 +297,6 @@ def test_follow_continues_after_a_restart_of_a_cluster_that_had_no_users(source,
     target.login = LOGIN
     eventually(lambda: target.get("queues") and target.get("users"))
     target.restart("r1")
-    target.wait_until_connected()
     assert consume(target, "q").receive().body == b"1"
 
 

@@ -145,7 +145,6 @@ def test_a_user_that_is_kept_at_startup_gets_no_such_permission_either(cluster, 
     cluster.write_config()
     cluster.restart("n1")
     cluster.wait_for_log("n1", "definitions_applied .* refused=1")
-    cluster.wait_until_connected()
     assert permissions(cluster) == []
 
 

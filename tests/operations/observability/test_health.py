@@ -118,7 +118,7 @@ def test_a_stuck_event_loop_is_unhealthy_but_a_long_recovery_is_not(make_cluster
     wait_until_ready(cluster, "r1", "n1", "n2")
     cluster.stop("n2")
     sync_gate("/n2/wal")
-    cluster.start("n2")
+    cluster.start("n2", wait=False)
     wait_until_not_ready(cluster, "n2", "recovering")
     assert Scrape(cluster, "n2")("segue_ready") == 0
 
@@ -144,7 +144,7 @@ def test_a_taken_port_stops_the_start(make_cluster, role, member):
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         cluster.config[role][0]["metrics_listen"] = address
         cluster.write_config()
-        cluster.start(member)
+        cluster.start(member, wait=False)
         assert cluster.processes.pop(member).wait(TIMEOUT) != 0
     assert f"metrics_listen: cannot listen on {address}: Address already" in cluster.log(member)
 

@@ -105,7 +105,6 @@ def test_what_happened_last_night(cluster, console):
     cluster.wait_until_in_sync()
     cluster.kill("r1")
     cluster.start("r1")
-    cluster.wait_until_connected()
 
     console.url = f"http://{cluster.address()}/"
     for page in ("queues", "/", "orders"), ("overview",):

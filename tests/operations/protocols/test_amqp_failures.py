@@ -75,7 +75,7 @@ def test_a_resend_after_a_crash_stores_no_duplicate(make_cluster):
     traffic = Traffic(cluster)
     traffic.consumer.connection.close()
     for _ in range(5):
-        traffic.publish_during(lambda: (cluster.kill("n1"), cluster.start("n1")))
+        traffic.publish_during(lambda: (cluster.kill("n1"), cluster.start("n1", wait=False)))
     assert sum(map(traffic.publisher.ready, QUEUES)) == traffic.sent
 
 

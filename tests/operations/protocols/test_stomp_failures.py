@@ -21,8 +21,7 @@ def site(shared_cluster):
     """Also starts the processes that an earlier test has stopped."""
     for name in "n1", "n2", "r1":
         shared_cluster.resume(name) if name in shared_cluster.processes else shared_cluster.start(name)
-    shared_cluster.wait_until_connected()
-    shared_cluster.wait_for_shards(lambda shard: shard["available"])
+    shared_cluster.wait_until_ready()
     with contextlib.closing(Site(addresses_of(shared_cluster))) as opened:
         yield opened
 

@@ -88,7 +88,7 @@ def test_connection_start_waits_for_the_first_catalog(make_cluster):
     with pytest.raises(TimeoutError):
         early.socket.recv(1)
     early.socket.settimeout(amqp_client.TIMEOUT)
-    cluster.start("n1")
+    cluster.start("n1", wait=False)
     assert isinstance(early.receive(0), spec.Connection.Start)
     start_ok(early)
     assert refusal_at_open(early) is None

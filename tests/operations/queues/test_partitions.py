@@ -147,7 +147,7 @@ def test_keys_stay_in_order_while_a_live_queue_splits_and_merges(make_cluster, f
         resize(cluster, count)
         if fault and count == 8:
             cluster.kill("n2")
-            cluster.start("n2")
+            cluster.start("n2", wait=False)
     eventually(lambda: states(cluster) == [(1, "open")])
     done.set()
     for thread in threads:

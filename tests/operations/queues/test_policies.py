@@ -38,7 +38,6 @@ def settings(cluster, queue):
 def restart_nodes(cluster):
     for node in cluster.config["nodes"]:
         cluster.restart(node["id"])
-    cluster.wait_until_connected()
     eventually(lambda: all(queue["state"] == "running" for queue in cluster.get("queues?allow_down=true")))
 
 

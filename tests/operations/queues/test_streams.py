@@ -245,7 +245,6 @@ def test_the_cli_continues_after_a_restart_of_its_router(cluster):
     assert [consumer.stdout.readline() for _ in range(2)] == ["a\n", "b\n"]
     cluster.kill("r1")
     cluster.start("r1")
-    cluster.wait_until_connected()
     publish(cluster, "s", [b"c"])
     assert consumer.stdout.readline() == "c\n"
 

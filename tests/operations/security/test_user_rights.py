@@ -138,7 +138,6 @@ def test_guest_logs_in_only_from_loopback(cluster):
     cluster.config["security"]["allow_remote_guest"] = True
     cluster.write_config()
     cluster.restart("r1")
-    cluster.wait_until_connected()
     open_channel(cluster, login, preamble=remote)
 
 

@@ -21,7 +21,7 @@ def publish(cluster, body="message"):
 
 
 def start(cluster, node="n1"):
-    cluster.start(node)
+    cluster.start(node, wait=False)
     cluster.wait_for_log(node, "event=node_ready ")
 
 
@@ -63,7 +63,7 @@ def test_an_old_copy_is_refused_until_the_loss_is_accepted(single, crash):
     put_back(single, copy)
 
     for _ in range(2):
-        single.start("n1")
+        single.start("n1", wait=False)
         single.wait_for_log("n1", "event=node_ready |event=node_not_started ")
         assert "is an old copy" in single.log("n1")
         assert str(directory / "restored") in single.log("n1")

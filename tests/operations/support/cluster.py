@@ -108,6 +108,7 @@ class Cluster:
         self.own_config_files = {}  # of the processes that do not use the shared one
         self.environment = {}  # for the processes that start from now on
         self.processes = {}
+        self._paused = set()
         self.clients = []
         self.etcd = None
         self.login = None  # the (user, password) with which api() and segue() log in
@@ -171,8 +172,11 @@ class Cluster:
         """Returns the id of the node in a process, or None."""
         return name if name.startswith("n") else None
 
-    def start(self, name):
-        """Starts a router or node with an empty log, and does not wait for it."""
+    def start(self, name, wait=True):
+        """Starts a router or node with an empty log. If all nodes are running then, waits until the cluster is ready.
+
+        Tests of the start itself, and of faults during it, pass `wait=False`.
+        """
         if (self.directory / f"{name}.log").exists():
             with open(self.directory / f"{name}.earlier.log", "a") as earlier:
                 earlier.write(self.log(name))
@@ -183,22 +187,60 @@ class Cluster:
                             "ASAN_OPTIONS": environment.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
         with open(self.directory / f"{name}.log", "w") as log:
             self.processes[name] = subprocess.Popen(self.command(name), stderr=log, env=environment)
+        if wait and all(self._runs(node["id"]) for node in self.config["nodes"]):
+            self.wait_until_ready()
 
-    def start_all(self):
+    def start_all(self, wait=True):
         for entry in self.config["nodes"] + self.config["routers"]:
-            self.start(entry["id"])
-        self.wait_until_connected()
-        if self.etcd:
-            self.wait_until_in_sync()
+            self.start(entry["id"], wait=False)
+        if wait:
+            self.wait_until_ready()
+            if self.etcd:
+                self.wait_until_in_sync()
 
-    def wait_until_connected(self):
-        for entry in self.config["routers"]:
-            for node in self.config["nodes"]:
-                self.wait_for_log(entry["id"], f"event=node_up node={node['id']} ")
+    def _runs(self, name):
+        return name in self.processes and name not in self._paused
+
+    def _obstacle(self, name):
+        """Returns why a running router or node is not ready, or None."""
+        address = self.address(name, "metrics")
+        if (probe := fetch(address, "GET", "/readyz")).status != 200:
+            return probe.body.decode()
+        if not name.startswith("r"):
+            return None
+        limits = {f'node_up{{member="{name}",node="{node["id"]}"}}': lambda up: up == 1
+                  for node in self.config["nodes"] if self._runs(node["id"])}
+        stopped = sum(not self._runs(router["id"]) for router in self.config["routers"])
+        limits[f'shards{{member="{name}",state="unavailable"}}'] = lambda count: count == 0
+        limits[f'cluster_alarms{{member="{name}",alarm="router_down"}}'] = lambda count: count <= stopped
+        metrics = re.findall(r"^segue_router_(\S+) (\S+)$", fetch(address, "GET", "/metrics").body.decode(), re.M)
+        return next((f"{series} is {value}" for series, value in metrics
+                     if series in limits and not limits[series](float(value))), None)
+
+    def wait_until_ready(self):
+        """Waits until the running processes are ready, as tests/README.md defines it. Fails if one has exited."""
+        names = [entry["id"] for entry in self.config["nodes"] + self.config["routers"] if self._runs(entry["id"])]
+        deadline = time.monotonic() + TIMEOUT
+
+        def is_ready(name):
+            try:
+                obstacle = self._obstacle(name)
+            except ConnectionError as error:
+                obstacle = repr(error)
+            self._assert_none_exited()
+            assert not obstacle or time.monotonic() < deadline, f"{name} is not ready: {obstacle}"
+            return not obstacle
+
+        eventually(lambda: all(map(is_ready, names)), 2 * TIMEOUT)
+
+    def _assert_none_exited(self):
+        exited = [self.log(name) for name, process in self.processes.items() if process.poll() is not None]
+        assert not exited, exited[0]
 
     def stop(self, name, how=signal.SIGTERM):
         """Signals a process, and returns its exit code."""
         process = self.processes.pop(name)
+        self._paused.discard(name)
         process.send_signal(how)
         return process.wait(TIMEOUT)
 
@@ -207,9 +249,11 @@ class Cluster:
 
     def pause(self, name):
         pause_process(self.processes[name])
+        self._paused.add(name)
 
     def resume(self, name):
         self.processes[name].send_signal(signal.SIGCONT)
+        self._paused.discard(name)
 
     def delay_syncs(self, node, seconds):
         """Adds a delay to each of a node's syncs from now on, also after a restart. Requires `slow_disks`."""
@@ -239,10 +283,10 @@ class Cluster:
         finally:
             self.resume(name)
 
-    def restart(self, name):
-        """Stops a process cleanly, and starts it again without waiting for it."""
+    def restart(self, name, wait=True):
+        """Stops a process cleanly, and starts it again."""
         assert self.stop(name) == 0, self.log(name)
-        self.start(name)
+        self.start(name, wait)
 
     def data_dir(self, name):
         return self.directory / "data" / name
@@ -264,8 +308,7 @@ class Cluster:
             shards = self.shards()
             if all(map(condition, shards)):
                 return shards
-            exited = [self.log(name) for name, process in self.processes.items() if process.poll() is not None]
-            assert not exited, exited[0]
+            self._assert_none_exited()
             assert time.monotonic() < deadline, "\n".join(map(json.dumps, shards))
 
         return eventually(probe, 2 * TIMEOUT)
@@ -355,9 +398,12 @@ class SingleProcess(Cluster):
     def node_in(self, name):
         return "n1"
 
-    def start(self, name="r1"):
+    def start(self, name="r1", wait=True):
         if not self.processes:
-            super().start("r1")
+            super().start("r1", wait)
+
+    def _runs(self, name):
+        return super()._runs("r1")
 
     def stop(self, name="r1", how=signal.SIGTERM):
         return super().stop("r1", how)

@@ -25,6 +25,7 @@ def back_up_online(cluster, target):
 def heal(cluster):
     """Resumes or starts each process, and waits until each shard is served."""
     for entry in cluster.config["nodes"] + cluster.config["routers"]:
-        cluster.resume(entry["id"]) if entry["id"] in cluster.processes else cluster.start(entry["id"])
-    cluster.wait_until_connected()
-    cluster.wait_until_in_sync() if cluster.etcd else cluster.wait_for_shards(lambda shard: shard["available"])
+        cluster.resume(entry["id"]) if entry["id"] in cluster.processes else cluster.start(entry["id"], wait=False)
+    cluster.wait_until_ready()
+    if cluster.etcd:
+        cluster.wait_until_in_sync()

@@ -165,14 +165,14 @@ def differences(cluster, devices):
 def killed(cluster, name):
     cluster.kill(name)
     yield
-    cluster.start(name)
+    cluster.start(name, wait=False)
 
 
 @contextlib.contextmanager
 def stopped(cluster, name):
     assert cluster.stop(name) == 0
     yield
-    cluster.start(name)
+    cluster.start(name, wait=False)
 
 
 def faults_of(cluster, links, rng):

@@ -46,9 +46,9 @@ def start_behind_relays(cluster, relayed):
                                    for node in nodes]
         cluster.config_file = cluster.own_config_files[name] = shared_file.with_name(f"{name}.yaml")
         cluster.write_config()
-        cluster.start(name)
+        cluster.start(name, wait=False)
         cluster.config["nodes"], cluster.config_file = nodes, shared_file
-    cluster.wait_until_connected()
+    cluster.wait_until_ready()
     return relays
 
 
