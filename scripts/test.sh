@@ -15,7 +15,7 @@ Default phases:
   release     run the tests that are not marked as slow, in the release build
 
 Additional phases of .ci/run, which needs root:
-  lint        run clang-tidy, flake8, mypy and ESLint on the files that were added after the first release
+  lint        run clang-tidy, flake8, mypy and ESLint on the files that were added after commit 3c5a916f
   model       check the Spin models of replication within small bounds
   slow        run the tests that are marked as slow, among them all that need root, a browser, npm or Prometheus
   asan-smoke  run selected tests under AddressSanitizer and UndefinedBehaviorSanitizer, among them the tests of
