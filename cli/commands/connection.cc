@@ -83,8 +83,10 @@ class ConnectionCommand : public ClientsCommand {
       session = found;
       return {};
     };
-    const int code = list(console, connection, "find connection " + id, find, [] { return ""; });
-    return session != 0 ? kExitOk : code != kExitOk ? code : no_connection(console, id);
+    const int code = list(
+        console, connection, "find connection " + id, find, [] { return ""; },
+        [&] { return session != 0; });
+    return code != kExitOk || session != 0 ? code : no_connection(console, id);
   }
   static int no_connection(Console& console, const std::string& id) {
     return fail(console,
@@ -178,9 +180,12 @@ class ConnectionShow final : public ConnectionCommand {
       wanted.set_session(id);
       return list_publishers(sender, wanted, destinations_);
     };
-    const int code = list(console, connection, "show connection " + id_, fetch, [&] {
-      return session_.id() != id ? "" : json_ ? as_json() : as_text();
-    });
+    const int code = list(
+        console, connection, "show connection " + id_, fetch,
+        [&] { return session_.id() != id ? ""
+                     : json_             ? as_json()
+                                         : as_text(); },
+        [&] { return session_.id() == id; });
     return code != kExitOk || session_.id() == id ? code : no_connection(console, id_);
   }
 

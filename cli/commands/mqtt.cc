@@ -131,8 +131,9 @@ class MqttClientCommand : public ClientsCommand {
       client = std::move(found);
       return {};
     };
-    const int code =
-        list(console, connection, "find MQTT client " + in_quotes(id_), fetch, [] { return ""; });
+    const int code = list(
+        console, connection, "find MQTT client " + in_quotes(id_), fetch, [] { return ""; },
+        [&] { return client && client->is_connected(); });
     if (client) return std::max(code, run_for(console, connection, *client));
     return code != kExitOk ? code : report_missing(console);
   }

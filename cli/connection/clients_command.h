@@ -12,10 +12,10 @@ namespace segue::cli {
 class ClientsCommand : public SessionCommand {
  protected:
   /// Calls `fetch`, and prints the text that `output` returns. If a router did not answer, names it
-  /// and returns a failure code.
+  /// and returns a failure code, unless `has_found` reports that the one wanted client was found.
   int list(Console& console, client::Connection& connection, const std::string& what,
            const std::function<Status(RequestSender&)>& fetch,
-           const std::function<std::string()>& output);
+           const std::function<std::string()>& output, const std::function<bool()>& has_found = {});
 };
 
 }  // namespace segue::cli

@@ -61,18 +61,15 @@ void DepartedRouters::on_tick() {
 std::vector<std::string> DepartedRouters::out_of_reach() const {
   std::vector<std::string> routers;
   for (const auto& [router, endpoint] : catalog_.state().routers().endpoints()) {
-    if (router == self_ || nodes_.any_reaches_router(router) || judge(router)) continue;
-    // Without a report, the router has not connected since the nodes started. A running one does
-    // so within the grace period.
-    if (!reports_about(router).empty() || time_.now < node_up_at_ + grace_)
+    if (router != self_ && !nodes_.any_reaches_router(router) && !judge(router))
       routers.push_back(router);
   }
   return routers;
 }
 
-std::vector<DepartedRouters::Report> DepartedRouters::reports_about(
-    const std::string& router) const {
-  std::vector<Report> reports;
+std::optional<v1::RouterGoneOp> DepartedRouters::judge(const std::string& router) const {
+  if (nodes_.any_reaches_router(router)) return std::nullopt;
+  std::vector<std::pair<TimePoint, const v1::LostRouter*>> reports;
   for (const auto& [id, node] : nodes_.all()) {
     const v1::LostRouter* lost = node->find_lost_router(router);
     if (lost == nullptr) continue;
@@ -81,12 +78,6 @@ std::vector<DepartedRouters::Report> DepartedRouters::reports_about(
     const auto seen = seen_at_.find(router);
     if (seen == seen_at_.end() || at + grace_ > seen->second) reports.emplace_back(at, lost);
   }
-  return reports;
-}
-
-std::optional<v1::RouterGoneOp> DepartedRouters::judge(const std::string& router) const {
-  if (nodes_.any_reaches_router(router)) return std::nullopt;
-  const std::vector<Report> reports = reports_about(router);
   if (reports.empty()) return std::nullopt;
   const auto [ended_at, last] =
       *std::ranges::max_element(reports, {}, [](const auto& report) { return report.first; });

@@ -3,7 +3,6 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "common/base/loop_time.h"
@@ -32,10 +31,6 @@ class DepartedRouters {
   std::vector<std::string> out_of_reach() const;
 
  private:
-  using Report = std::pair<TimePoint, const v1::LostRouter*>;  // with the time when the link ended
-
-  /// Returns the nodes' reports about the router's last links.
-  std::vector<Report> reports_about(const std::string& router) const;
   /// Returns how the router has ended, or nullopt if it may be alive.
   std::optional<v1::RouterGoneOp> judge(const std::string& router) const;
   bool needs_cleanup(const v1::RouterGoneOp& gone) const;

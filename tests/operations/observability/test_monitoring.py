@@ -1,5 +1,6 @@
 """History, events, publishers, routes and traces: their permissions, limits and behavior under faults."""
 
+import re
 import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -99,16 +100,20 @@ def test_a_paused_router_delays_no_list_for_long(make_cluster):
 
 
 def test_a_list_names_a_router_that_has_not_yet_reached_a_restarted_node(make_cluster):
-    cluster = make_cluster(nodes=1, routers=2, settings={"timeouts": {"link_heartbeat": "30s"}})
-    client = Connection(cluster.address("r2", "amqp"))
+    cluster = make_cluster(nodes=1, routers=2)
+    clients = [Connection(cluster.address(router, "amqp")) for router in ("r1", "r2")]
     with cluster.paused("r2"):
         cluster.restart("n1")
         code, output = outcome(cluster, "connection", "list")
         assert code == 1 and "router r2 did not answer" in output
-        assert listed_and_missing(cluster)[1] == "r2"
+        assert listed_and_missing(cluster) == ({"r1"}, "r2")
+        # The missing router does not matter for a connection of another one.
+        code, output = outcome(cluster, "connection", "show", re.search(r"r1/\d+", output)[0])
+        assert code == 0 and "r2" not in output
     cluster.wait_until_ready()
-    assert listed_and_missing(cluster) == ({"r2"}, None)
-    client.close()
+    assert listed_and_missing(cluster) == ({"r1", "r2"}, None)
+    for client in clients:
+        client.close()
 
 
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])

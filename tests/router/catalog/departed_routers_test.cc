@@ -110,14 +110,12 @@ TEST_F(DepartedRoutersTest, ListsDoNotNameARouterThatHasLeft) {
   EXPECT_FALSE(is_missing_after(seconds(0)));
 }
 
-TEST_F(DepartedRoutersTest, ListsNameARouterWhileItMayStillReachRestartedNodes) {
-  advance(seconds(60));
+TEST_F(DepartedRoutersTest, ListsNameARouterThatHasNotReachedRestartedNodes) {
   for (const char* node : {"n1", "n2"}) {
     down(node);
     up(node);
   }
-  EXPECT_TRUE(is_missing_after(seconds(4)));
-  EXPECT_FALSE(is_missing_after(seconds(1)));
+  EXPECT_TRUE(is_missing_after(seconds(60)));
 }
 
 }  // namespace
