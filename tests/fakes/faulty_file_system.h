@@ -58,6 +58,9 @@ class FaultyFileSystem final : public FileSystem {
   /// Cuts the power at the nth call from now, counted from 1. That call and all later ones fail
   /// until crash(). The interrupted call may still take effect, fully or partly.
   void halt_at(std::uint64_t nth);
+  /// Like halt_at(), but cuts the power earlier at a write that a crash can tear, because it has
+  /// data after its first sector.
+  void tear_write_within(std::uint64_t calls);
   bool halted() const;
   /// Simulates a power loss and reboot. A random subset of the unsynced 512-byte sectors and
   /// directory changes survives. Clears handles, locks and injected faults.
@@ -138,6 +141,7 @@ class FaultyFileSystem final : public FileSystem {
   std::uint64_t calls_ = 0;
   std::map<Call, std::uint64_t> calls_by_kind_;
   std::uint64_t halt_at_ = 0;
+  bool tears_write_ = false;
   bool halted_ = false;
   std::map<std::uint64_t, Code> call_faults_;
   std::vector<PathFault> path_faults_;

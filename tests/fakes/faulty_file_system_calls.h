@@ -34,6 +34,10 @@ class FaultyFileSystem::OpenFile final : public File {
     for (const std::string_view chunk : chunks) {
       SEGUE_RETURN_IF_ERROR(aligned(offset, chunk.data(), chunk.size()));
     }
+    if (owner_.tears_write_ && owner_.halt_at_ != 0 &&
+        fmt::to_string(fmt::join(chunks, "")).find_first_not_of('\0', 512) != std::string::npos) {
+      owner_.halt_at_ = owner_.calls_ + 1;
+    }
     bool interrupted = false;
     SEGUE_RETURN_IF_ERROR(owner_.enter(kWrite, path(), &interrupted));
     std::uint64_t end = offset;
@@ -299,6 +303,13 @@ inline Result<std::unique_ptr<FileLock>> FaultyFileSystem::lock(const std::strin
 inline void FaultyFileSystem::halt_at(std::uint64_t nth) {
   std::lock_guard lock(mutex_);
   halt_at_ = calls_ + nth;
+  tears_write_ = false;
+}
+
+inline void FaultyFileSystem::tear_write_within(std::uint64_t calls) {
+  std::lock_guard lock(mutex_);
+  halt_at_ = calls_ + calls;
+  tears_write_ = true;
 }
 
 inline bool FaultyFileSystem::halted() const {

@@ -12,7 +12,12 @@ std::vector<Faults::Kind> Faults::all_kinds() {
   return {
       {"kill", [](Node& node, Duration) { node.crash(false); }},
       {"power_loss", [](Node& node, Duration) { node.crash(true); }},
-      {"torn_write", [this](Node& node, Duration) { node.cut_power_at(1 + world_.below(100)); }},
+      {"torn_write",
+       [this](Node& node, Duration) {
+         // Most writes fit into one sector, so a random call would hardly ever be torn.
+         if (world_.one_in(2)) return node.tear_write_within(300);
+         node.cut_power_at(1 + world_.below(100));
+       }},
       {"blackout",
        [this](Node&, Duration) {
          for (Node& node : cluster_.nodes()) node.crash(true);

@@ -61,6 +61,7 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   void crash(bool power_loss);
   /// Cuts the power in the middle of the nth file system call from now.
   void cut_power_at(std::uint64_t nth) { files_.halt_at(nth); }
+  void tear_write_within(std::uint64_t calls) { files_.tear_write_within(calls); }
   void shut_down();
   /// Postpones any restart until `duration` has passed. A later call replaces this one.
   void keep_down(Duration duration);
