@@ -87,8 +87,9 @@ def is_about_a_fixture(finding: str) -> bool:
     match = re.match(r"(tests/[^:]+):\d+:\d+: (?:F401|F811) [^']*'[^']*?(\w+)'", finding)
     if not match:
         return False
-    nodes = ast.walk(ast.parse(Path(match[1]).read_text()))
-    return any(isinstance(node, ast.arg) and node.arg == match[2] for node in nodes)
+    nodes = list(ast.walk(ast.parse(Path(match[1]).read_text())))
+    imported = {alias.name for node in nodes if isinstance(node, ast.ImportFrom) for alias in node.names}
+    return match[2] in imported and any(isinstance(node, ast.arg) and node.arg == match[2] for node in nodes)
 
 
 def flake8(files: list[str]) -> bool:
