@@ -6,6 +6,7 @@
 
 #include "cli/terminal/console.h"
 #include "client/operator_calls.h"
+#include "segue/connection.h"
 
 namespace segue::cli {
 

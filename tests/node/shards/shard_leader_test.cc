@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "node/shards/enqueue_plan.h"
+#include "node/shards/shard_settler.h"
 #include "tests/fakes/fake_command_log.h"
 #include "tests/node/shards/host/batches.h"
 #include "tests/node/shards/host/memory_data_center_fixture.h"
