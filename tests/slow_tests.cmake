@@ -53,7 +53,7 @@ set(slow_storage
   */SegmentedQueueCrash.*/Interval
   */SegmentedQueueCrash.*/None
   *.SurvivesNoSpaceAt*
-  CatalogDbTest.LoadsAHundredThousandQueuesQuickly
+  CatalogDbTest.LoadsAHundredThousandQueues
   DataCheck.FindsAnyFlippedBit
   DataRepair.MayBeInterruptedAnywhereAndRunAgain
   DataRepair.RebuildsACheckpointWithAnySingleCorruptByte

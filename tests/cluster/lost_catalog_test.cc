@@ -226,7 +226,7 @@ TEST(LostCatalog, RecreatedCatalogIsNotMistakenForTheOriginal) {
   for (const bool new_router : {false, true}) {
     if (new_router) {
       ASSERT_EQ(cluster.process("r1").terminate(), 0) << cluster.logs();
-      cluster.start("r1");
+      cluster.launch("r1");
     }
     Connection connection = cluster.connect();
     for (const std::string& name : on_n2) {

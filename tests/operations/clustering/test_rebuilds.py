@@ -67,7 +67,7 @@ def restore_old_disks(cluster, change):
     cluster.start("r1")
     cluster.wait_for_log("r1", "event=node_up")
     cluster.wait_for_shards(lambda one: one["available"] and one["in_sync"] == ["n1", "n2"])
-    cluster.start("n3")
+    cluster.start("n3", wait=False)
 
 
 def publish_twice(cluster, queue):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster import eventually
+from cluster import eventually, fetch
 from monitoring import Scrape, publish, request, wait_for
 
 pytestmark = pytest.mark.slow
@@ -109,7 +109,10 @@ def test_nodes_are_not_ready_while_etcd_is_down_or_empty(replicated):
 
 def leader_changes(cluster, node):
     """Returns the kinds of the events in which `node` has lost shards or was elected again."""
-    return {event["kind"] for event in cluster.get("events")
+    response = fetch(cluster.address(), "GET", "/api/events")
+    if response.status == 503:  # A router that was paused must first connect to the nodes again.
+        return set()
+    return {event["kind"] for event in response.json
             if f" from {node} " in event["text"] or f"elected {node} " in event["text"]}
 
 
@@ -128,7 +131,7 @@ def test_a_crash_is_a_failover_even_if_the_node_is_back_before_the_router_looks(
     cluster.pause("r1")
     cluster.kill(victim)
     eventually(lambda: not replaced or claims() > before)
-    cluster.start(victim)
+    cluster.start(victim, wait=False)
     cluster.resume("r1")
     assert eventually(lambda: leader_changes(cluster, victim)) == {"failover"}
 

@@ -56,7 +56,7 @@ def test_clients_stay_connected_through_node_crashes_and_shard_moves(make_cluste
     cluster = make_cluster(nodes=3)
     traffic = Traffic(cluster)
     for node in "n1", "n2", "n3":
-        traffic.publish_during(lambda: (cluster.kill(node), cluster.start(node)))
+        traffic.publish_during(lambda: (cluster.kill(node), cluster.start(node, wait=False)))
     traffic.publish_during(lambda: cluster.segue("node", "drain", "n2"))
     traffic.check()
 

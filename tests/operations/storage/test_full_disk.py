@@ -47,7 +47,7 @@ def test_a_full_replica_returns_when_the_backlog_is_consumed(on_disks):
     channel.queue_declare("q", durable=True)
     confirmed = fill(channel, "q")
     wait_for_advice(cluster, "n3 is blocking publishes")
-    cluster.restart("n3")
+    cluster.restart("n3", wait=False)
 
     for _ in range(confirmed - 10):
         method, _, _ = eventually(lambda: (got := channel.basic_get("q"))[0] and got)

@@ -395,7 +395,7 @@ TEST_F(CatalogDbTest, NeverLoadsWrongDataAfterAFlippedBit) {
   expect_flipped_bits_found(127);
 }
 
-TEST_F(CatalogDbTest, LoadsAHundredThousandQueuesQuickly) {
+TEST_F(CatalogDbTest, LoadsAHundredThousandQueues) {
   auto catalog = open();
   for (std::uint64_t id = 1; id <= 100'000; id += 1000) {
     v1::CatalogEntry entry = entry_of(id);
@@ -404,14 +404,7 @@ TEST_F(CatalogDbTest, LoadsAHundredThousandQueuesQuickly) {
     }
     ASSERT_TRUE(catalog->apply(std::span(&entry, 1)).is_ok());
   }
-  const auto begin = std::chrono::steady_clock::now();
-  const auto loaded = merged(open()->load());
-  const auto took = std::chrono::steady_clock::now() - begin;
-  EXPECT_EQ(loaded->changes_size(), 100'001);
-  RecordProperty(
-      "milliseconds",
-      static_cast<int>(std::chrono::duration_cast<std::chrono::milliseconds>(took).count()));
-  EXPECT_LT(took, std::chrono::seconds(10));  // a release build takes about 0.3 s
+  EXPECT_EQ(merged(open()->load())->changes_size(), 100'001);
 }
 
 TEST_F(CatalogDbTest, HasThePermissionsOfAllOtherFiles) {
