@@ -205,8 +205,14 @@ void check_oauth(const ConfigReader& reader, const OauthConfig& oauth, ConfigPro
              "expected RS256, RS384, RS512, ES256, ES384 or ES512, found " + in_quotes(name));
   }
   for (const std::string& alias : oauth.scope_aliases) {
-    if (alias.find('=') == std::string::npos)
-      report("oauth.scope_aliases", "expected ALIAS=SCOPE, found " + in_quotes(alias));
+    // Every scope has a colon, so this also finds an equals sign inside a scope.
+    const std::size_t scope = alias.find_first_not_of("= ", alias.rfind('='));
+    if (alias.find(':', scope) >= alias.find(' ', scope)) {
+      report("oauth.scope_aliases",
+             fmt::format("expected ALIAS=SCOPE, found {}; the alias ends at the last equals sign, "
+                         "so write one in a scope as %3D",
+                         in_quotes(alias)));
+    }
   }
 }
 

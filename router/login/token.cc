@@ -87,31 +87,35 @@ std::optional<std::int64_t> time_claim_ms(const JsonValue& claims, const char* n
   return static_cast<std::int64_t>(std::clamp(value->get<double>(), 0.0, 1e12) * 1000);
 }
 
-/// Adds the words in the strings at `path`, whose dots select members. Arrays are searched.
-void collect_words(const JsonValue& value, std::string_view path, std::set<std::string>& words) {
+/// Adds the strings at `path`, whose dots select members. Arrays are searched. A string in an array
+/// is one value, such as a group's name. Any other string is a list of words.
+void collect_values(const JsonValue& value, std::string_view path, bool in_array,
+                    std::set<std::string>& values) {
   if (value.is_array()) {
-    for (const JsonValue& item : value) collect_words(item, path, words);
+    for (const JsonValue& item : value) collect_values(item, path, true, values);
   } else if (path.empty() && value.is_string()) {
+    if (in_array) return void(values.insert(*as_string(value)));
     std::istringstream text(*as_string(value));
-    for (std::string word; text >> word;) words.insert(word);
+    for (std::string word; text >> word;) values.insert(word);
   } else if (const JsonValue* const whole = path.empty() ? nullptr : find_member(value, path)) {
-    collect_words(*whole, "", words);  // the name of a claim can be a URL with dots
+    collect_values(*whole, "", in_array, values);  // the name of a claim can be a URL with dots
   } else if (const std::size_t dot = path.find('.'); dot != std::string_view::npos) {
     if (const JsonValue* const first = find_member(value, path.substr(0, dot)))
-      collect_words(*first, path.substr(dot + 1), words);
+      collect_values(*first, path.substr(dot + 1), in_array, values);
   }
 }
 
 /// Returns the token's scopes for this cluster, with aliases expanded and without their prefix.
 std::vector<std::string> scopes_of(const JsonValue& claims, const OauthConfig& config) {
   std::set<std::string> words;
-  collect_words(claims, "scope", words);
-  for (const std::string& key : config.additional_scopes_keys) collect_words(claims, key, words);
+  collect_values(claims, "scope", false, words);
+  for (const std::string& key : config.additional_scopes_keys)
+    collect_values(claims, key, false, words);
   std::set<std::string> expanded;
   for (const std::string& alias : config.scope_aliases) {
-    const std::size_t equals = alias.find('=');
+    const std::size_t equals = alias.rfind('=');
     if (words.contains(alias.substr(0, equals)))
-      collect_words(alias.substr(equals + 1), "", expanded);
+      collect_values(alias.substr(equals + 1), "", false, expanded);
   }
   words.merge(expanded);
   const std::string prefix = config.scope_prefix.empty()     ? config.resource_server_id + "."

@@ -153,6 +153,16 @@ def test_settings_select_the_keys_claims_and_aliases(make_broker, provider, tmp_
     assert (user["name"], user["tags"]) == ("ann@example.com", ["label", "monitoring"])
 
 
+def test_an_item_of_an_array_is_one_group(make_broker, provider):
+    groups = {"admins": "administrator", "Broker users": "management", "cn=ops,ou=groups": "monitoring"}
+    cluster = make_broker(additional_scopes_keys=["groups", "teams.name"],
+                          scope_aliases=[f"{group}=segue.tag:{tag}" for group, tag in groups.items()])
+    for group, tag in groups.items():
+        assert cluster.get("whoami", **bearer(provider.token("", groups=[group])))["tags"] == [tag]
+    for claims in {"groups": ["Sales admins"]}, {"teams": [{"name": "Sales admins"}]}:
+        cluster.api("GET", "whoami", status=401, **bearer(provider.token("", **claims)))
+
+
 def test_a_token_is_not_the_local_user_of_the_same_name(cluster, provider):
     cluster.api("PUT", "users/ann", {"password": "secret", "tags": "administrator"})
     cluster.api("PUT", "users/ann", {"password": "eyJ.like.token"}, 400)
