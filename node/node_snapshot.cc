@@ -10,6 +10,7 @@
 
 #include "common/catalog/replica_sets.h"
 #include "common/metrics/report.h"
+#include "common/rules/queue_kind.h"
 #include "storage/directory/data_directory.h"
 
 namespace segue::node {
@@ -75,7 +76,7 @@ void NodeSnapshot::add_queue(QueueId id, const QueueStatistics& statistics) {
   const bool full = listed_.size() == max_queues_;
   if (full && (listed_.empty() || !queue.outranks(listed_.front()))) return;
   const v1::QueueDefinition* definition = node_.catalog().state().find_queue(id);
-  if (definition == nullptr) return;
+  if (definition == nullptr || has_private_name(*definition)) return;
   queue.vhost = definition->vhost();
   queue.name = definition->name();
   // The queue itself reports these.
@@ -126,7 +127,7 @@ void NodeSnapshot::write_messages(metrics::Report& report) const {
       .add(seconds_of(all_.backlog_age_ms));
   report.gauge("segue_node_consumers", "Consumers of all queues.").add(activity.consumers);
   report.gauge("segue_node_queues", "Queues that the node serves.").add(queues_);
-  report.gauge("segue_node_omitted_queues", "Queues without series, because of metrics.max_queues.")
+  report.gauge("segue_node_omitted_queues", "Queues that have no series of their own.")
       .add(queues_ - listed_.size());
 }
 

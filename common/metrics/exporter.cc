@@ -11,6 +11,8 @@
 #include <utility>
 #include <vector>
 
+#include "common/config/config_values.h"
+#include "common/http_server/allowed_hosts.h"
 #include "common/http_server/server.h"
 #include "common/metrics/loop_timer.h"
 #include "common/metrics/process_metrics.h"
@@ -55,6 +57,8 @@ class Exporter::State : public std::enable_shared_from_this<State> {
 
   void on_iteration(TimePoint now) { loop_timer_.on_iteration(now, thread_cpu_time); }
 
+  http::AllowedHosts& hosts() { return hosts_; }
+
   void stop() {
     const std::lock_guard lock(mutex_);
     stopped_ = true;
@@ -73,6 +77,8 @@ class Exporter::State : public std::enable_shared_from_this<State> {
       refusal.headers.emplace_back("Allow", "GET, HEAD");
       return respond(std::move(refusal));
     }
+    if (auto refusal = hosts_.refusal(request); refusal && path == "/metrics")
+      return respond(*std::move(refusal));
     const std::lock_guard lock(mutex_);
     const std::string stuck = why_stuck();
     if (path == "/healthz" || !stuck.empty()) return respond(probe_response(stuck));
@@ -170,6 +176,7 @@ class Exporter::State : public std::enable_shared_from_this<State> {
   const NewSnapshot new_snapshot_;
   const SystemClock clock_{};
   const std::int64_t started_ms_ = clock_.wall_ms();
+  http::AllowedHosts hosts_;
   LoopTimer loop_timer_;  // used only on the event loop
 
   std::mutex mutex_;  // protects the members below, which all three threads use
@@ -201,6 +208,12 @@ Status Exporter::listen(tcp::Server& server, const std::string& address, Logger&
   thread_ = std::thread(&State::serve_scrapes, state_);
   log.info("http_listening", {{"listener", "metrics"}, {"address", *bound}});
   return {};
+}
+
+void Exporter::set_allowed_hosts(const std::string& address, std::vector<std::string> names) {
+  // Beyond loopback, scrapers use whichever names the network has for this host.
+  if (!is_local_endpoint("tcp://" + address)) names = {"*"};
+  state_->hosts().set(std::move(names));
 }
 
 void Exporter::on_starting(std::string_view reason) {

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 #include <thread>
+#include <vector>
 
 #include "common/base/clock.h"
 #include "common/base/status.h"
@@ -43,6 +44,9 @@ class Exporter {
   /// Listens on `address`, which is host:port, and logs the bound address. Does nothing if
   /// `address` is empty. Fails like tcp::Server::listen(). Call at most once.
   Status listen(tcp::Server& server, const std::string& address, Logger& log);
+  /// Sets the host names under which a listener on the loopback `address` serves /metrics. See
+  /// http::AllowedHosts.
+  void set_allowed_hosts(const std::string& address, std::vector<std::string> names);
 
   /// Sets why the process is not ready yet. It counts as healthy until the first on_tick(), however
   /// long that takes.

@@ -33,4 +33,7 @@ inline bool is_broker_header(std::string_view name) {
 /// ..."). Returns an empty string for any other argument.
 std::string_view why_unsupported(std::string_view queue_argument);
 
+/// Starts the name that the router generates for the queue of a STOMP subscription.
+inline constexpr std::string_view kStompQueuePrefix = "stomp-subscription-";
+
 }  // namespace segue

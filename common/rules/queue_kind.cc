@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "common/names/mqtt_names.h"
+#include "common/names/rabbitmq_names.h"
 #include "common/rules/queue_arguments.h"
 
 namespace segue {
@@ -41,6 +42,11 @@ QueueTraits traits_of(const v1::QueueDefinition& queue) {
 bool forbids_partitions(const v1::QueueDefinition& queue) {
   return traits_of(queue).is_never_partitioned || is_set(queue, kSingleActiveConsumer) ||
          is_set(queue, kLastValue);
+}
+
+bool has_private_name(const v1::QueueDefinition& queue) {
+  return queue.exclusive() || queue.name().starts_with(kGeneratedNamePrefix) ||
+         queue.name().starts_with(kStompQueuePrefix) || is_mqtt_session_queue(queue.name());
 }
 
 KindDecision decide_kind(const v1::QueueDefinition& queue) {

@@ -68,6 +68,10 @@ QueueTraits traits_of(const v1::QueueDefinition& queue);
 /// Returns true if the queue's traits or its arguments rule out partitions.
 bool forbids_partitions(const v1::QueueDefinition& queue);
 
+/// Returns true for a name that /metrics must not reveal, because it needs no login. The name of a
+/// reply queue is the permission to publish to it, and a session's name identifies a device.
+bool has_private_name(const v1::QueueDefinition& queue);
+
 /// Derives a queue's kind from its arguments, which may include those from its policies. Settles
 /// the clashes between them.
 KindDecision decide_kind(const v1::QueueDefinition& queue);

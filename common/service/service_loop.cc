@@ -35,8 +35,7 @@ ServiceLoop::ServiceLoop(ServerRole role, const ServerArguments& arguments, Clus
   StartupRecord::publish(arguments, config);
   configure_allocator(process_.memory_limit);
   poller_.add_fd(mailbox_.fd());
-  if (!process_.metrics_listen.empty())
-    tcp_.set_trusted_proxies(tcp::TrustedProxies(config.security.trusted_proxies));
+  configure_exporter(config);
 }
 
 void ServiceLoop::run(Service& service) {
@@ -70,10 +69,15 @@ void ServiceLoop::run_housekeeping(TimePoint now) {
   reloader_.poll(std::bind_front(&ServiceLoop::reload, this));
 }
 
+void ServiceLoop::configure_exporter(const ClusterConfig& config) {
+  if (process_.metrics_listen.empty()) return;
+  tcp_.set_trusted_proxies(tcp::TrustedProxies(config.security.trusted_proxies));
+  exporter_.set_allowed_hosts(process_.metrics_listen, config.http.allowed_hosts);
+}
+
 Status ServiceLoop::reload(const ClusterConfig& config) {
   SEGUE_RETURN_IF_ERROR(service_->reload(config));
-  if (!process_.metrics_listen.empty())
-    tcp_.set_trusted_proxies(tcp::TrustedProxies(config.security.trusted_proxies));
+  configure_exporter(config);
   return {};
 }
 

@@ -52,6 +52,7 @@ class ServiceLoop {
 
   static Process describe(ServerRole role, const std::string& id, const ClusterConfig& config);
   void run_housekeeping(TimePoint now);
+  void configure_exporter(const ClusterConfig& config);
   Status reload(const ClusterConfig& config);
 
   const Process process_;

@@ -124,14 +124,14 @@ void ManagementServer::start(const ClusterConfig& config, tcp::Server& server) {
 }
 
 void ManagementServer::reload(const ClusterConfig& config) {
-  const std::lock_guard lock(hosts_mutex_);
-  hosts_ = config.http.allowed_hosts;
+  std::vector<std::string> names = config.http.allowed_hosts;
   const std::string plain = listen_address(self_, "http");
   const std::string secure = listen_address(self_, "https");
   for (std::string_view address : {self_.endpoint, plain, secure}) {
     if (address.starts_with("tcp://")) address.remove_prefix(6);
-    if (!address.starts_with('*')) hosts_.emplace_back(address.substr(0, address.rfind(':')));
+    if (!address.starts_with('*')) names.emplace_back(address.substr(0, address.rfind(':')));
   }
+  hosts_.set(std::move(names));
 }
 
 Result<std::string> ManagementServer::listen(const std::string& address, tcp::Transport transport) {
@@ -150,18 +150,8 @@ Result<std::string> ManagementServer::listen(const std::string& address, tcp::Tr
   return http::listen(*server_, address, limits, handler, transport);
 }
 
-bool ManagementServer::accepts_host(const http::Request& request) {
-  const std::lock_guard lock(hosts_mutex_);
-  return is_allowed_host(request, hosts_);
-}
-
 void ManagementServer::handle(http::Request request, const http::Respond& respond) {
-  if (!accepts_host(request)) {
-    return respond(http::error_response(
-        421, fmt::format(
-                 "this router does not answer to the host {}; add its name to http.allowed_hosts",
-                 in_quotes(request.header("host")))));
-  }
+  if (auto refusal = hosts_.refusal(request)) return respond(*std::move(refusal));
   std::string_view target = request.target;
   if (!path_prefix_.empty() && target.substr(0, target.find('?')) == path_prefix_) {
     // The console's URLs are relative, so they need the final slash.

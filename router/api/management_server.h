@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/config/config.h"
+#include "common/http_server/allowed_hosts.h"
 #include "common/http_server/server.h"
 #include "common/process/logging.h"
 #include "router/api/api_session.h"
@@ -46,7 +47,6 @@ class ManagementServer {
   struct Job;
 
   void handle(http::Request request, const http::Respond& respond);
-  bool accepts_host(const http::Request& request);
   void log_in(const std::shared_ptr<Job>& job, Credentials credentials);
   void receive_body(const std::shared_ptr<Job>& job, std::shared_ptr<ApiSession> session);
   void dispatch(const std::shared_ptr<Job>& job);
@@ -63,8 +63,7 @@ class ManagementServer {
   const std::shared_ptr<RequestBudget> budget_;
   // Each request holds one reference from its dispatch until its response has been sent.
   const std::shared_ptr<bool> in_progress_ = std::make_shared<bool>();
-  std::mutex hosts_mutex_;  // protects hosts_, which reload() replaces
-  std::vector<std::string> hosts_;
+  http::AllowedHosts hosts_;
   // Changes and messages can wait long for a node that is down, so each kind of request has its own
   // workers. Each message worker can also hold a few copies of one message outside the budget.
   WorkerPool read_workers_{8};

@@ -1,18 +1,11 @@
 #pragma once
 
 #include <optional>
-#include <string>
-#include <vector>
 
 #include "common/http_server/message.h"
 #include "router/login/credentials.h"
 
 namespace segue::router::api {
-
-/// Defends against DNS rebinding, in which a hostile page points its own host name at this server.
-/// Returns true if the Host header is an IP address, localhost, or one of `names`. The name "*"
-/// allows any host, "*.DOMAIN" any host in that domain, and "<local>" any host without a dot.
-bool is_allowed_host(const http::Request& request, const std::vector<std::string>& names);
 
 /// Defends against cross-site request forgery. Returns true if a browser sent the request on behalf
 /// of another origin, according to its Sec-Fetch-Site or Origin header. Other clients send neither.

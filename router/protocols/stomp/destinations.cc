@@ -6,6 +6,7 @@
 
 #include "common/base/random.h"
 #include "common/crypto/base64.h"
+#include "common/names/rabbitmq_names.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"
 #include "router/base/url.h"
@@ -156,7 +157,7 @@ std::string subscription_queue(const Frame& frame, std::string_view key) {
                  EVP_md5(), nullptr);
   // An OpenSSL that is restricted to FIPS has no MD5. The declare then fails for its name.
   if (hashed != 1) return "amq.stomp-subscription-needs-md5-or-x-queue-name";
-  std::string name = "stomp-subscription-" + base64_encode(digest);
+  std::string name = std::string(kStompQueuePrefix) + base64_encode(digest);
   std::ranges::replace(name, '+', '-');
   std::ranges::replace(name, '/', '_');
   std::erase(name, '=');

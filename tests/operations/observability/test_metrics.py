@@ -3,8 +3,10 @@
 import json
 import time
 
-from cluster import eventually
+from cluster import eventually, fetch
 from monitoring import Scrape, publish, wait_for
+from mqtt_client import Client as MqttClient
+from queue_helpers import open_channel
 
 
 def declare_many(cluster, count):
@@ -171,3 +173,25 @@ def test_a_full_disk_raises_its_alarm(make_cluster):
     scrape = wait_for(cluster, "segue_node_alarm", 1, alarm="disk_full")
     assert scrape("segue_node_alarm") == 1
     assert 0 < scrape("segue_node_disk_free_bytes") < scrape("segue_node_disk_free_limit_bytes")
+
+
+def test_private_queues_count_only_in_the_totals(make_cluster):
+    cluster = make_cluster(nodes=1, mqtt=True)
+    channel = open_channel(cluster)
+    for name, exclusive in ("orders", False), ("mine", True), ("", False):
+        publish(cluster, channel.declare(name, exclusive=exclusive).queue, 2)
+    with MqttClient(cluster.address("r1", "mqtt"), "pump-7") as device:
+        device.subscribe("a")
+        scrape = Scrape(cluster)
+    assert listed_queues(scrape) == {"orders"}
+    assert (scrape("segue_node_queues"), scrape("segue_node_messages", state="ready")) == (4, 6)
+
+
+def test_metrics_on_loopback_check_the_host(make_cluster):
+    cluster = make_cluster(nodes=1, settings={"http": {"allowed_hosts": ["broker.example"]}})
+    for member in "n1", "r1":
+        def status(path, host):
+            return fetch(cluster.address(member, "metrics"), "GET", path, headers={"Host": host}).status
+
+        assert [status("/metrics", host) for host in ("localhost:1", "broker.example", "other.example")] == [200, 200, 421]
+        assert status("/readyz", "other.example") == 200
