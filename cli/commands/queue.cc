@@ -16,6 +16,7 @@
 #include "common/catalog/partitions.h"
 #include "common/json/objects/monitoring_json.h"
 #include "common/json/objects/object_json.h"
+#include "common/json/reader/field_json.h"
 
 namespace segue::cli {
 
@@ -23,7 +24,8 @@ namespace {
 
 constexpr const char* kDeclareHelp =
     "Declaring an existing queue succeeds if the settings match. Otherwise it fails and lists the "
-    "differences. --update replaces all updatable arguments and removes any that you omit; "
+    "differences. --update replaces all updatable arguments and removes and lists any that you "
+    "omit; "
     "messages and consumers are kept. The arguments are documented in "
     "docs/reference/semantics/.\n\n"
     "Examples:\n"
@@ -138,12 +140,20 @@ class QueueDeclare final : public SessionCommand {
 
   int run_with(Console& console, client::Connection& connection) override {
     settings_.durable = !transient_;
+    std::map<std::string, std::string> removed;
+    if (settings_.update) removed = stored_arguments(connection);
     const auto queue = connection.admin().declare_queue(name_, settings_);
     if (!queue) return report(console, fmt::format("declare queue '{}'", name_), queue.error());
+    if (!queue->updated) removed.clear();
+    if (!removed.empty()) {
+      for (const auto& [name, value] : stored_arguments(connection)) removed.erase(name);
+    }
     if (json_) {
       JsonWriter json;
       json.begin_object().field("name", queue->name).field("created", queue->created);
-      json.field("updated", queue->updated);
+      json.field("updated", queue->updated).key("removed_arguments").begin_array();
+      for (const auto& [name, value] : removed) json.value(name);
+      json.end_array();
       json.field("messages_ready", queue->ready).field("consumers", queue->consumers);
       json.field("shard", queue->shard).field("node", queue->node).end_object();
       console.write(json.take() + "\n");
@@ -154,11 +164,22 @@ class QueueDeclare final : public SessionCommand {
                                 : queue->updated ? " changed"
                                                  : " already exists",
                                 queue->shard, printable(queue->node), grouped(queue->ready)));
+      for (const auto& [name, value] : removed)
+        console.write(printable(fmt::format("removed {}={}", name, value)) + "\n");
     }
     return kExitOk;
   }
 
  private:
+  /// Returns the queue's arguments as JSON values, or none if it does not exist.
+  std::map<std::string, std::string> stored_arguments(client::Connection& connection) const {
+    std::map<std::string, std::string> arguments;
+    if (const auto queue = describe_queue(connection, name_)) {
+      for (const auto& [name, value] : queue->arguments()) arguments[name] = json_of(value);
+    }
+    return arguments;
+  }
+
   std::string name_;
   client::QueueOptions settings_;
   bool transient_ = false;

@@ -207,8 +207,8 @@ class UserCreate final : public UserCommand {
     if (code != kExitOk) return code;
     if (users->empty()) {
       console.note(
-          "segue: this is the first user, so new connections must now log in; existing connections "
-          "stay open");
+          "segue: this is the first user, so all clients must now log in; open connections were "
+          "closed");
     } else if (!administrator_) {
       console.note("segue: the user has no permissions yet; see `segue permission set --help`");
     }

@@ -39,7 +39,7 @@ void RouteWalk::restart(std::uint64_t generation) {
 }
 
 void RouteWalk::visit(ExchangeNumber exchange, bool delayed) {
-  if (exchange == visits_.front().first || seen_.contains({exchange, false})) return;
+  if (exchange == visits_.front().first) return;
   if (seen_.emplace(exchange, delayed).second) visits_.emplace_back(exchange, delayed);
 }
 
@@ -49,7 +49,9 @@ void RouteWalk::remove_duplicates() {
   distinct_ = 0;
   for (const Destination& next : destinations_) {
     if (distinct_ > 0 && destinations_[distinct_ - 1].queue == next.queue) {
-      destinations_[distinct_ - 1].is_best_effort &= next.is_best_effort;
+      Destination& first = destinations_[distinct_ - 1];
+      first.is_best_effort &= next.is_best_effort;
+      first.is_also_delayed |= next.is_also_delayed || next.delayed != first.delayed;
     } else {
       destinations_[distinct_++] = next;
     }

@@ -25,6 +25,8 @@ struct Destination {
   /// True if every binding that has selected the queue is best effort, as an MQTT subscription with
   /// QoS 0 is. The queue may then drop the message.
   bool is_best_effort = false;
+  /// True if only some paths pass a delayed exchange. `x-delay` then adds a second copy.
+  bool is_also_delayed = false;
 
   // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
   auto operator<=>(const Destination&) const = default;

@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <string>
 
 #include "common/messages/expiry.h"
@@ -72,6 +73,9 @@ std::int64_t exchange_delay_ms(const v1::Properties& properties) {
   const FieldValues& fields = properties.headers();
   const auto found = fields.empty() ? fields.end() : fields.find(std::string(kDelayHeader));
   if (found == fields.end()) return 0;
+  // JavaScript, JSON and a computed delay easily produce a floating-point number.
+  if (const double fractional = found->second.double_value(); fractional > 0)
+    return std::llround(std::ceil(std::min(fractional, static_cast<double>(kMaxExpirationMs))));
   const std::int64_t delay = found->second.has_string_value()
                                  ? parse_expiration(found->second.string_value()).value_or(0)
                                  : found->second.int_value();

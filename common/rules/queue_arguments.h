@@ -87,7 +87,6 @@ inline constexpr QueueArgument kSingleActiveConsumer{"x-single-active-consumer",
 inline constexpr QueueArgument kDeduplicationWindow = changeable_time("x-deduplication-window", 1);
 inline constexpr QueueArgument kDeduplicationMax =
     changeable_number("x-deduplication-max", 1, 1'000'000);
-inline constexpr std::int64_t kDefaultDeduplicationMax = 100'000;
 inline constexpr QueueArgument kMessageGroups =
     changeable("x-message-groups", QueueArgument::Kind::kBoolean);
 inline constexpr QueueArgument kKeySource =

@@ -180,6 +180,7 @@ bool LaneMessages::save(v1::QueueState& state) const {
   state.set_next_sequence(window_.end().value);
   redeliveries_.save(state);
   expiry_.save(state);
+  if (!is_delay_lane(id_)) window_.save_arrivals(state);
   for (auto range = dead().from_number(0); range;
        range = dead().from_number(range->last_number() + 1)) {
     v1::DeadRange& saved = *state.add_dead();
@@ -214,6 +215,7 @@ void LaneMessages::restore(const v1::QueueState& state) {
   window_.restore_end(Sequence{state.next_sequence()});
   redeliveries_.restore(state);
   expiry_.restore(state);
+  if (!state.arrivals().empty()) window_.restore_arrivals(state);
   proposed_.watermark = redeliveries_.watermark();
   for (const v1::DeadRange& saved : state.dead()) {
     apply_dead({{saved.first_sequence(), saved.last_sequence()},

@@ -58,9 +58,10 @@ class LaneMessages {
   void set_durability(QueueDurability durability) {
     const bool was_durable = durable();
     durability_ = durability;
-    // A transient queue logs no delivery watermark, but needs one if replication makes it durable.
-    if (durable() && !was_durable) apply_watermark(window_.applied_through());
+    if (durable() && !was_durable) mark_all_delivered();
   }
+  /// Gives a transient queue, which logs no delivery watermark, one for its next recovery.
+  void mark_all_delivered() { apply_watermark(window_.applied_through()); }
 
   MessageWindow& window() { return window_; }
   const MessageWindow& window() const { return window_; }

@@ -131,8 +131,8 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
   settings.limits = length_limits_of(definition);
   if (const auto window = number_of(definition, kDeduplicationWindow)) {
     settings.dedupe.window_ms = *window;
-    settings.dedupe.max_entries = static_cast<std::uint64_t>(
-        number_of(definition, kDeduplicationMax).value_or(kDefaultDeduplicationMax));
+    settings.dedupe.max_entries =
+        static_cast<std::uint64_t>(number_of(definition, kDeduplicationMax).value_or(INT64_MAX));
   }
   if (const RetryBackoff retry = retry_backoff_of(definition); retry.any())
     settings.retry.edit() = retry;

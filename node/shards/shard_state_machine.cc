@@ -126,6 +126,7 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   }
   producers_.restore(state);
   epoch_ = state.epoch();
+  kept_transient_id_ = state.kept_transient_id();
   if (state.has_seal()) seal_ = SealCommand{state.seal().copy(), state.seal().record_version()};
   time_ms_ = state.time_ms();
   next_dead_number_ = std::max(next_dead_number_, state.next_dead_letter());
@@ -196,6 +197,7 @@ std::string ShardStateMachine::snapshot() const {
   }
   producers_.save(state);
   state.set_epoch(epoch_);
+  state.set_kept_transient_id(kept_transient_id_);
   state.set_time_ms(time_ms_);
   state.set_next_dead_letter(next_dead_number_);
   if (seal_) {
@@ -245,7 +247,7 @@ void ShardStateMachine::start_serving(const v1::ShardHandover* handover,
   first_dead_number_ = std::max({context_.first_dead_number, next_dead_number_, min_dead_number});
   for (Lane* lane : lanes_) {
     context_.queues.unhide(*lane);
-    lane->handed_over = handover != nullptr;
+    lane->handed_over = handover != nullptr || kept_transient_id_ != 0;
     lane->messages.finish_replay(context_.disk);
     raise_dead_number(*lane);
   }
@@ -294,6 +296,8 @@ void ShardStateMachine::follow() {
 }
 
 void ShardStateMachine::log_transient(bool on) {
+  // An unlogged change would be missing from the queues that the next start keeps.
+  on |= kept_transient_id_ != 0;
   if (std::exchange(logs_transient_, on) == on) return;
   for (Lane* lane : lanes_) {
     lane->exported = on;
@@ -301,6 +305,19 @@ void ShardStateMachine::log_transient(bool on) {
     unstored_.add(*lane);
     next_dead_number_ = std::max(next_dead_number_, lane->messages.proposed().next_dead_number);
   }
+}
+
+bool ShardStateMachine::keep_transient(std::uint64_t transient_id) {
+  bool has_transient = false;
+  for (Lane* lane : lanes_) {
+    if (lane->messages.durable()) continue;
+    has_transient = true;
+    lane->messages.mark_all_delivered();
+  }
+  if (!has_transient) return false;
+  kept_transient_id_ = transient_id;
+  log_transient(true);
+  return true;
 }
 
 void ShardStateMachine::close() {
@@ -628,6 +645,7 @@ void ShardStateMachine::apply(const SealCommand& command) {
 void ShardStateMachine::apply(const EpochStartCommand& command) {
   epoch_ = command.epoch;
   seal_.reset();
+  kept_transient_id_ = 0;
 }
 
 void ShardStateMachine::apply(const PlacementCommand& command) {

@@ -89,6 +89,11 @@ class ShardStateMachine {
   void follow();
   /// Sets whether transient queues are logged and checkpointed like durable ones.
   void log_transient(bool on);
+  /// Makes the transient queues survive the next start, and logs them until its EpochStartCommand.
+  /// Returns false if there are none. `transient_id` is the Shard::transient_id.
+  bool keep_transient(std::uint64_t transient_id);
+  /// Returns the id with which an orderly stop has kept the transient queues, or 0.
+  std::uint64_t kept_transient_id() const { return kept_transient_id_; }
   /// Destroys all queues, but keeps their files. Requires that the shard is not serving.
   void close();
 
@@ -180,6 +185,7 @@ class ShardStateMachine {
   const ShardContext& context_;
   Role role_ = Role::kFollowing;
   bool logs_transient_ = false;
+  std::uint64_t kept_transient_id_ = 0;
   std::uint64_t epoch_ = 0;
   std::optional<SealCommand> seal_;
   std::int64_t time_ms_ = 0;

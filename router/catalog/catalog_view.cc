@@ -201,11 +201,11 @@ std::shared_ptr<const Route> CatalogView::route_to(const std::vector<Destination
   auto route = std::make_shared<Route>();
   std::vector<Route::Target>& targets = route->targets;
   targets.reserve(destinations.size());
-  for (const auto& [queue, delayed, is_best_effort] : destinations) {
+  for (const auto& [queue, delayed, is_best_effort, is_also_delayed] : destinations) {
     const v1::QueueDefinition* found = state_.find_queue(queue);
     if (found == nullptr) continue;
-    targets.push_back(
-        {queue, ShardId(static_cast<std::uint16_t>(found->shard())), delayed, is_best_effort});
+    targets.push_back({queue, ShardId(static_cast<std::uint16_t>(found->shard())), delayed,
+                       is_best_effort, is_also_delayed});
     route->required_index = std::max(route->required_index, required_index_for(queue));
     if (is_partitioned(*found)) ++route->partitioned_targets;
   }

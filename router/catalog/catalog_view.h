@@ -29,6 +29,7 @@ struct Route {
     // See Destination.
     bool delayed = false;
     bool is_best_effort = false;
+    bool is_also_delayed = false;
     bool operator==(const Target&) const = default;
   };
 

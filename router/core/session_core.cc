@@ -24,6 +24,8 @@ constexpr std::uint64_t kInitialWindowBytes = 4 << 20;
 // that the client receives the error before its own timeout expires.
 constexpr Duration kWaitForAnyNode = std::chrono::seconds(1);
 constexpr Duration kRevocationGracePeriod = std::chrono::seconds(1);
+// The command that has created the first user counts as finished after this long without a request.
+constexpr Duration kFirstUserIdleTime = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -209,6 +211,8 @@ void SessionCore::set_principal(Session& session, const Principal& user) {
 }
 
 Status SessionCore::check_admission(const Session& session) const {
+  if (session.user().empty() && catalog_.state().users().count() > 0)
+    return Status(Code::kAccessRefused, "the client did not log in, but the cluster now has users");
   // Operators need the management API most when the router has reached its limits.
   if (session.identity().management) {
     const bool is_api = session.identity().protocol == "http";
@@ -293,6 +297,8 @@ std::uint64_t SessionCore::request(Session& session, v1::Request& request) {
     close_without_catalog(session);
     return 0;
   }
+  if (session.revocation() && session.user_creations() > 0)
+    session.revocation()->deadline = time_.now + kFirstUserIdleTime;
   PublishQueues& queues = paths_.publish.queues();
   const std::uint64_t end_seq = session.ledger()->received_end();
   if (queues.defers_operations(session)) {
@@ -466,11 +472,7 @@ void SessionCore::recheck_access() {
   const Users& users = catalog_.state().users();
   sessions_.for_each([&](Session& session) {
     if (!session.open() || session.principal().token != nullptr) return;
-    if (session.provisional_login() && users.count() > 0) {
-      return session.close(Code::kAccessRefused,
-                           "authentication required: this router has now learned that the cluster "
-                           "has users; reconnect and log in");
-    }
+    if (session.user().empty() && users.count() > 0) return require_login(session);
     if (session.provisional_login()) return set_principal(session, "");
     if (session.user_deleted() && users.find(session.user()) != nullptr) {
       return session.close(
@@ -488,9 +490,26 @@ void SessionCore::recheck_access() {
   });
 }
 
+void SessionCore::require_login(Session& session) {
+  if (session.revocation()) return;
+  // A client that has valid credentials reconnects by itself after CONNECTION_FORCED.
+  session.revocation() = Session::Revocation{
+      Status(Code::kConnectionForced,
+             "authentication required: the cluster now has users; reconnect and log in"),
+      time_.now + kFirstUserIdleTime};
+  session.set_interrupted();
+  sessions_to_check_.insert(session.id());
+  close_if_revoked(session);
+}
+
 void SessionCore::close_if_revoked(Session& session) {
   const std::optional<Session::Revocation>& revocation = session.revocation();
-  if (!revocation || (paths_.request.has_pending(session) && time_.now < revocation->deadline))
+  if (!revocation) return;
+  const bool is_busy = paths_.request.has_pending(session);
+  const bool is_early = time_.now < revocation->deadline;
+  // A session without a login has all rights, so only one that has created a user may go on.
+  if (session.user().empty() ? session.user_creations() > 0 && (is_busy || is_early)
+                             : is_busy && is_early)
     return;
   session.close(revocation->reason);
 }

@@ -89,6 +89,7 @@ class SessionCore {
   }
   /// Returns the log for reads and refusals that only a protocol knows of.
   AuditLog& audit() const { return paths_.audit; }
+  OversizedHeaders& oversized_headers() const { return paths_.delivery.oversized_headers(); }
   /// Requests and settles may wait for the session's earlier publishes (see PublishQueues).
   /// Returns the CPU time that the request has taken so far (see RoutingBudget).
   std::uint64_t request(Session& session, v1::Request& request);
@@ -171,6 +172,8 @@ class SessionCore {
   Status check_vhost(const std::string& name) const;
   void register_producer(Session& session);
   void recheck_access();
+  /// Revokes a session that was opened without a login, now that the cluster has users.
+  void require_login(Session& session);
   void close_if_revoked(Session& session);
   void destroy_session(SessionId id);
   void log_opened(Session& session);

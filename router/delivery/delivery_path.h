@@ -14,6 +14,7 @@
 #include "router/delivery/consumer_table.h"
 #include "router/delivery/delivery_flow.h"
 #include "router/delivery/get_path.h"
+#include "router/delivery/oversized_headers.h"
 #include "router/delivery/settle_confirms.h"
 #include "router/delivery/settle_path.h"
 #include "router/delivery/unsettled_keys.h"
@@ -47,6 +48,8 @@ class DeliveryPath {
     flow_.share_limit(session.id(), channel, count);
   }
   GetPath& gets() { return gets_; }
+  OversizedHeaders& oversized_headers() { return oversized_headers_; }
+  const OversizedHeaders& oversized_headers() const { return oversized_headers_; }
   void on_settle(Session& session, const v1::Settle& settle);
   /// A receipt that is known to cover only a few `bytes` waits briefly, because an ack that follows
   /// makes it unnecessary.
@@ -185,6 +188,7 @@ class DeliveryPath {
   ConsumerTable consumers_;
   DeliveryFlow flow_;
   SettlePath settles_;
+  OversizedHeaders oversized_headers_{time_, log_};
   bool users_changed_ = false;  // since `unchecked_` was last filled
   std::deque<Reader> unchecked_;
   TimePoint next_scan_{};  // of all subscriptions, by on_tick()

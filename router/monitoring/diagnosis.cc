@@ -302,6 +302,27 @@ void explain_resize(const v1::ResizeBlocker& blocker, const v1::ConsumerDescript
                   kMaxRemainingKeys);
 }
 
+void explain_oversized_header(const v1::OversizedHeader& header, v1::QueueDescription& queue) {
+  const bool is_held = queue.unacked() > 0 && header.age_ms() < kAttentionAgeMs;
+  if (!is_held && (queue.ready() == 0 || queue.head_age_ms() < header.age_ms())) return;
+  *queue.mutable_diagnosis()->mutable_text() += fmt::format(
+      " The message with the routing key '{}'{} needs a frame_max of {} for its headers, but its "
+      "client had {}. A strict client disconnects for that, so raise its frame_max or remove the "
+      "message.",
+      printable(header.routing_key()),
+      header.message_id().empty() ? ""
+                                  : fmt::format(" and the id '{}'", printable(header.message_id())),
+      header.needed_frame_bytes(), header.frame_bytes());
+}
+
+void explain_deduplication(v1::QueueDescription& queue) {
+  if (queue.dedupe_shortfall_ms() == 0) return;
+  *queue.mutable_diagnosis()->mutable_text() += fmt::format(
+      " A lack of memory has shortened the deduplication window by {}, so older "
+      "duplicates are accepted. Raise the node's memory_limit.",
+      human_duration(queue.dedupe_shortfall_ms()));
+}
+
 void rank_keys(v1::QueueDescription& queue) {
   constexpr int kListedKeys = 5;
   double total = 0;

@@ -54,6 +54,8 @@ class RouterPeers {
 
   void on_relay(Node& node, v1::Relay& message);
   void on_tick();
+  /// Returns the other routers that a node reaches, each with the best node to relay to it.
+  std::map<std::string, Node*> other_routers() const;
 
  private:
   struct Gather {
@@ -67,7 +69,6 @@ class RouterPeers {
     v1::Reply result{};
   };
 
-  std::map<std::string, Node*> other_routers() const;
   bool is_abandoned(const Gather& gather) const;
   void start_waiting();
   void finish(Gather& gather);

@@ -46,12 +46,15 @@ void add_description(const v1::QueueDescription& part, v1::QueueDescription& sum
   const std::uint64_t age_ms = std::max(sum.head_age_ms(), part.head_age_ms());
   if (part.ready() > 0 && age_ms == part.head_age_ms())
     sum.set_head_timestamp_ms(part.head_timestamp_ms());
+  const std::uint64_t shortfall_ms =
+      std::max(sum.dedupe_shortfall_ms(), part.dedupe_shortfall_ms());
   add_numbers(part, sum);
   add_numbers(part.traffic(), *sum.mutable_traffic());
   sum.mutable_busiest_keys()->MergeFrom(part.busiest_keys());
   sum.mutable_resize_blockers()->MergeFrom(part.resize_blockers());
   sum.set_consumer_capacity(capacity);
   sum.set_head_age_ms(age_ms);
+  sum.set_dedupe_shortfall_ms(shortfall_ms);
   sum.set_consumers(std::max(sum.consumers(), part.consumers()));
   sum.set_recent_gets(sum.recent_gets() || part.recent_gets());
   for (const v1::DiscardCount& count : part.discards()) {

@@ -44,10 +44,16 @@ bool has_too_many_words(const v1::MessageHeader& header) {
          std::ranges::any_of(header.extra_routing_keys(), too_many);
 }
 
-/// Returns the part of `route` whose targets are delayed, or are not.
+bool gets_delayed_copy(const Route::Target& target) {
+  return target.delayed || target.is_also_delayed;
+}
+
+/// Returns the part of `route` that gets the delayed copy, or the immediate one.
 std::shared_ptr<const Route> part_of(const Route& route, bool delayed) {
   auto part = std::make_shared<Route>(route);
-  std::erase_if(part->targets, [&](const Route::Target& one) { return one.delayed != delayed; });
+  std::erase_if(part->targets, [&](const Route::Target& one) {
+    return delayed ? !gets_delayed_copy(one) : one.delayed;
+  });
   part->targets.shrink_to_fit();
   part->count_shards();
   return part;
@@ -225,7 +231,9 @@ Step BatchRouter::route_header(IncomingBatch& incoming, HeaderRoute& header) {
     header.route = repeat_route(*header.route);
   if (auto refusal = refusal_of(incoming, header)) header.route = std::move(refusal);
   changed |= apply_delay(incoming, header);
-  if (changed) incoming.replacements[incoming.headers.size()] = parsed_header_.SerializeAsString();
+  // The rejection of a bad property needs the original header.
+  if (changed && !header.bad_property)
+    incoming.replacements[incoming.headers.size()] = parsed_header_.SerializeAsString();
   return Step::kDone;
 }
 
@@ -260,7 +268,7 @@ bool BatchRouter::apply_delay(IncomingBatch& incoming, HeaderRoute& header) {
   if (delay_ms == 0) return false;
   const auto& targets = header.route->targets;
   context_.budget.spend(targets.size());
-  if (std::ranges::none_of(targets, &Route::Target::delayed)) return false;
+  if (std::ranges::none_of(targets, gets_delayed_copy)) return false;
   if (std::ranges::all_of(targets, &Route::Target::delayed)) {
     parsed_header_.mutable_properties()->set_delay_ms(delay_ms);
     return true;

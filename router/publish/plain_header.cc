@@ -7,6 +7,7 @@
 #include "common/messages/wire_scan.h"
 #include "common/names/reply_queue.h"
 #include "common/routing/exchange_router.h"
+#include "router/publish/property_checks.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::router {
@@ -55,9 +56,13 @@ bool is_plain_value(std::uint64_t tag, std::string_view bytes, std::uint64_t /*n
   }
 }
 
+bool is_short_text(std::string_view bytes) {
+  return bytes.size() <= kMaxPropertyBytes && is_utf8(bytes);
+}
+
 bool is_plain_entry(std::uint64_t tag, std::string_view bytes, std::uint64_t /*number*/) {
   if (tag == tag_of(wire::kMapValueField, wire::kLength)) return all_fields(bytes, is_plain_value);
-  if (tag != tag_of(wire::kMapKeyField, wire::kLength) || !is_utf8(bytes)) return false;
+  if (tag != tag_of(wire::kMapKeyField, wire::kLength) || !is_short_text(bytes)) return false;
   // The router applies a delay, and removes forged dead-letter history.
   return !bytes.starts_with("x-") ||
          (bytes != kDelayHeader && bytes.find("-death") == std::string_view::npos);
@@ -98,7 +103,7 @@ bool is_plain_property(std::uint64_t tag, std::string_view bytes, std::uint64_t 
     case tag_of(Properties::kTypeFieldNumber, wire::kLength):
     case tag_of(Properties::kAppIdFieldNumber, wire::kLength):
     case tag_of(Properties::kGroupIdFieldNumber, wire::kLength):
-      return is_utf8(bytes);
+      return is_short_text(bytes);
     case tag_of(Properties::kDeliveryModeFieldNumber, wire::kVarint):
     case tag_of(Properties::kPriorityFieldNumber, wire::kVarint):
     case tag_of(Properties::kTimestampMsFieldNumber, wire::kVarint):
@@ -110,7 +115,7 @@ bool is_plain_property(std::uint64_t tag, std::string_view bytes, std::uint64_t 
     case tag_of(Properties::kMqttFieldNumber, wire::kLength):
       return all_fields(bytes, is_plain_mqtt_field);
     case tag_of(Properties::kReplyToFieldNumber, wire::kLength):
-      return is_utf8(bytes) && !is_reply_queue(bytes);
+      return is_short_text(bytes) && !is_reply_queue(bytes);
     case tag_of(Properties::kExpirationFieldNumber, wire::kLength):
       return parse_expiration(bytes) > 0;  // 0 can exempt the message from max_bytes
     default:

@@ -259,43 +259,6 @@ void add_exact_values(Properties& properties, std::string_view table, bool zero_
   SEGUE_CHECK(read_properties(list, properties).is_ok());
 }
 
-std::size_t omit_largest_headers(std::string& list, std::size_t max_bytes) {
-  constexpr std::string_view kMarker = "x-omitted-headers";
-  constexpr std::size_t kMarkerBytes = 1 + kMarker.size() + 1 + 8;
-  EncodedValues values;
-  SEGUE_CHECK(split_list(list, values));
-  // The other properties are short, so that they fit the smallest frame together.
-  const std::string_view table = values[kHeaders];
-  SEGUE_CHECK(list.size() - table.size() + 4 + kMarkerBytes <= max_bytes);
-  std::size_t room = max_bytes - (list.size() - table.size() + 4 + kMarkerBytes);
-
-  std::vector<std::string_view> entries;
-  for (Reader reader(table.substr(4)); !reader.at_end();) {
-    std::string_view name;
-    entries.push_back(consumed_by(reader, [&] {
-      name = reader.short_string();
-      skip_value(reader);
-    }));
-    if (name == kMarker) entries.pop_back();
-  }
-  std::ranges::stable_sort(entries, {}, [](std::string_view entry) { return entry.size(); });
-  std::size_t kept = 0;
-  for (; kept < entries.size() && entries[kept].size() <= room; ++kept)
-    room -= entries[kept].size();
-  const std::size_t omitted = entries.size() - kept;
-  entries.resize(kept);
-  std::ranges::sort(entries, {}, [](std::string_view entry) { return entry.data(); });
-
-  std::string shortened;
-  append_with_length(shortened, [&] {
-    for (const std::string_view entry : entries) shortened += entry;
-    append_short_string(shortened, kMarker);
-    append_number(shortened += 'l', omitted, 8);
-  });
-  list.replace(static_cast<std::size_t>(table.data() - list.data()), table.size(), shortened);
-  return omitted;
-}
-
 std::size_t append_integer_header(std::string& list, std::string_view name) {
   EncodedValues values;
   SEGUE_CHECK(split_list(list, values));

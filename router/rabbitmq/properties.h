@@ -35,11 +35,6 @@ bool has_priority(const v1::Properties& properties);
 /// bytes. Keeps the value of an existing header. Requires that `properties` has no amqp_encoding.
 void add_exact_values(v1::Properties& properties, std::string_view table, bool zero_priority);
 
-/// Shortens a result of append_properties() to `max_bytes` by leaving out its largest headers. Adds
-/// their number as the header x-omitted-headers, and returns it. Requires that the list is longer,
-/// and that `max_bytes` is what fits a frame of at least 4,096 bytes.
-std::size_t omit_largest_headers(std::string& list, std::size_t max_bytes);
-
 /// Adds a 64-bit integer header to a result of append_properties(), which must lack it. Returns the
 /// position of the value's 8 bytes in `list`.
 std::size_t append_integer_header(std::string& list, std::string_view name);

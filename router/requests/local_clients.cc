@@ -261,6 +261,8 @@ v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) c
   const std::vector<const Consumer*> found =
       consumers_of(query.vhost(), query.request().queue_status().name());
   v1::ListConsumersOk page;
+  delivery_.oversized_headers().describe(query.vhost(), query.request().queue_status().name(),
+                                         page);
   const SessionId blocking(query.request().queue_status().blocking_session());
   if (const Session* const session = sessions_.find(blocking); shows(query, session)) {
     const auto own = std::ranges::max_element(found, {}, [&](const Consumer* one) {

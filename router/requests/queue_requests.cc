@@ -48,8 +48,8 @@ void QueueRequests::status(const RequestContext& context, const Session& session
   query.mutable_status()->set_diagnose(shows_keys);
   query.mutable_status()->set_readers_after(request.readers_after());
   send(**queue, std::move(query), {},
-       [this, context, request, description = lookup_.describe(**queue)](v1::QueueReply& answer,
-                                                                         const SharedBytes&) {
+       [this, context, request, shows_keys, description = lookup_.describe(**queue)](
+           v1::QueueReply& answer, const SharedBytes&) {
          // NOT_FOUND means that the queue was deleted after the lookup above, so fail the request.
          // After any other error, describe the queue as unavailable, without message counts.
          if (is_not_found(answer.error())) return context.fail(answer.error());
@@ -57,12 +57,12 @@ void QueueRequests::status(const RequestContext& context, const Session& session
          v1::QueueDescription& full = *reply.mutable_queue_status_ok()->mutable_queue() =
              description;
          if (!answer.has_error()) QueueLookup::add_counts(*answer.mutable_queue(), full);
-         if (request.diagnose()) return add_diagnosis(context, std::move(reply));
+         if (request.diagnose()) return add_diagnosis(context, std::move(reply), shows_keys);
          context.reply(std::move(reply));
        });
 }
 
-void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply status) {
+void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply status, bool may_read) {
   v1::Request query;
   query.mutable_queue_status()->set_name(status.queue_status_ok().queue().name());
   const std::optional<v1::ResizeBlocker> blocker =
@@ -73,11 +73,15 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
       delays_all_keys(lookup_.catalog().state(), status.queue_status_ok().queue());
   peers_.gather(
       context, std::move(query),
-      [context, status, blocker, blocking, all_keys](RouterPeers::Replies& replies,
-                                                     const v1::Reply&) mutable {
+      [context, status, blocker, blocking, all_keys, may_read](RouterPeers::Replies& replies,
+                                                               const v1::Reply&) mutable {
         v1::ConsumerDescription holder;
         v1::ConsumerDescription blocking_consumer;
+        std::optional<v1::OversizedHeader> oversized;
         for (const auto& [router, reply] : replies) {
+          const v1::OversizedHeader& header = reply.list_consumers_ok().oversized_header();
+          if (header.frame_bytes() > 0 && (!oversized || header.age_ms() < oversized->age_ms()))
+            oversized = header;
           for (const v1::ConsumerDescription& consumer : reply.list_consumers_ok().consumers()) {
             add_holder(router, consumer, holder);
             if (blocking != 0 && consumer.session().id() == blocking)
@@ -88,6 +92,8 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
         *queue.mutable_diagnosis() = diagnose(queue, holder);
         if (blocker)
           explain_resize(*blocker, blocking_consumer, all_keys, *queue.mutable_diagnosis());
+        if (oversized && may_read) explain_oversized_header(*oversized, queue);
+        explain_deduplication(queue);
         if (const std::string& refusal = queue.resize_refusal(); !refusal.empty())
           *queue.mutable_diagnosis()->mutable_text() += " A split was refused: " + refusal + ".";
         rank_keys(queue);

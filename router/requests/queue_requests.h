@@ -39,7 +39,7 @@ class QueueRequests {
   void send(const v1::QueueDefinition& queue, v1::QueueRequest query, NodeRequests::Options options,
             NodeRequests::Callback callback);
   /// Completes a status reply with the diagnosis, and sends it.
-  void add_diagnosis(const RequestContext& context, v1::Reply status);
+  void add_diagnosis(const RequestContext& context, v1::Reply status, bool may_read);
 
   const QueueLookup& lookup_;
   NodeRequests& nodes_;

@@ -40,7 +40,7 @@ void RequestPath::on_request(Session& session, v1::Request& request, std::uint64
   dispatch(context, session, request, end_seq);
 }
 
-RequestContext RequestPath::begin(const Session& session, const RequestPool::Reservation& memory,
+RequestContext RequestPath::begin(Session& session, const RequestPool::Reservation& memory,
                                   const v1::Request& request, bool allowed) {
   ++in_flight_[session.id()];
   // Auditing starts with the creation of the first user. A permitted Get needs no record, which
@@ -50,10 +50,15 @@ RequestContext RequestPath::begin(const Session& session, const RequestPool::Res
   const auto audit = audited || is_audited_change(request)
                          ? AuditRecord::of(session, request, catalog_.state())
                          : nullptr;
+  const bool creates_user =
+      request.has_set_user() && session.user().empty() && !session.provisional_login();
+  if (creates_user) ++session.user_creations();
   return RequestContext(
       session.id(), session.identity().vhost, session.provisional_login(), session.fence(),
-      [this, id = session.id(), memory, audit, audited, request_id = request.request_id()](
-          v1::Reply& reply, const SharedBytes* body) {
+      [this, id = session.id(), memory, audit, audited, creates_user,
+       request_id = request.request_id()](v1::Reply& reply, const SharedBytes* body) {
+        if (creates_user && reply.has_error() && sessions_.contains(id))
+          --sessions_.find(id)->user_creations();
         if (audit && audited) audit->write(audit_, sessions_.find(id), reply.error());
         if (audit && audit->is_event && !reply.has_error()) handlers_.history.add(audit->event());
         send_reply(id, request_id, reply, body);

@@ -62,7 +62,7 @@ class RequestPath {
   std::size_t retained_count() const { return in_flight_.size(); }
 
  private:
-  RequestContext begin(const Session& session, const RequestPool::Reservation& memory,
+  RequestContext begin(Session& session, const RequestPool::Reservation& memory,
                        const v1::Request& request, bool allowed);
   void send_reply(SessionId session, std::uint64_t request_id, v1::Reply& reply,
                   const SharedBytes* body);

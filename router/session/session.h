@@ -105,6 +105,8 @@ class Session {
   /// Returns true if the user was deleted after the login.
   bool user_deleted() const { return user_deleted_; }
   void set_user_deleted() { user_deleted_ = true; }
+  /// Counts the pending and successful requests to create a user, of a session without a login.
+  std::uint32_t& user_creations() { return user_creations_; }
   /// Set when the user loses access. The session closes once its pending requests complete, or at
   /// `deadline` at the latest.
   struct Revocation {
@@ -199,6 +201,7 @@ class Session {
   bool provisional_login_ = false;
   bool status_only_ = false;
   bool user_deleted_ = false;
+  std::uint32_t user_creations_ = 0;
   std::optional<Revocation> revocation_;
   std::shared_ptr<PublishLedger> ledger_;
   const std::unique_ptr<SessionOutput> output_;

@@ -33,6 +33,19 @@ class WireContext {
     if (!failure) failure = std::move(error);
     closes_in_order = false;
   }
+  /// Returns true if the consumers of `queue` must learn that a crash may have lost its messages.
+  bool is_subscription(std::string_view queue) const {
+    const v1::QueueDefinition* const found = find_queue(queue);
+    return found != nullptr && (found->exclusive() || found->auto_delete());
+  }
+  /// Closes the connection if `reason` has ended a consumer after such a crash. Libraries subscribe
+  /// again after they reconnect, but not after a cancellation.
+  bool fail_if_restarted(const v1::Error& reason) {
+    if (reason.cause().reason() != v1::ErrorCause::QUEUE_RESTARTED) return false;
+    if (Session* const session = link.session()) session->set_interrupted();
+    fail(Status(Code::kConnectionForced, reason.text()));
+    return true;
+  }
 
   /// Returns the queue from the router's copy of the catalog, or null.
   const v1::QueueDefinition* find_queue(std::string_view name) const {

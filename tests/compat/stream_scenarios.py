@@ -215,7 +215,7 @@ def deletion(stream):
     reader, channel = stream.reader({}, consumer_tag="me"), stream.channel()
     eventually(lambda: channel.ready(stream.name) == 3)
     yield "consumer count", stream.declare().consumer_count
-    deleted = channel.call(spec.Queue.Delete(queue=stream.name, if_unused=True, if_empty=True))
+    deleted = channel.call(spec.Queue.Delete(queue=stream.name, if_unused=True))
     yield "deleted messages", deleted.message_count
     yield "cancellation", vars(reader.receive())
     yield "declare after the delete", stream.outcome(stream.declaration(passive=True))

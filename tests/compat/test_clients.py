@@ -99,3 +99,16 @@ def test_rabbitmqadmin(cluster):
     output_of(*admin, "publish", "routing_key=q", "payload=hello")
     assert "quorum" in output_of(*admin, "list", "queues", "name", "type")
     assert "hello" in output_of(*admin, "get", "queue=q")
+
+
+def test_aio_pika_opens_a_channel_for_each_request(url):
+    async def serve():
+        async with await aio_pika.connect(url) as connection:
+            previous = await connection.channel()
+            for _ in range(2100):
+                current = await connection.channel()
+                await previous.close()
+                previous = current
+            return previous.number
+
+    assert asyncio.run(asyncio.wait_for(serve(), TIMEOUT)) > 2047

@@ -185,7 +185,7 @@ void ModelQueue::remember(const Table& headers) {
 
 void ModelQueue::trim_window() {
   if (!number("x-deduplication-window")) window.clear();
-  const auto max = static_cast<std::size_t>(number("x-deduplication-max").value_or(100'000));
+  const auto max = static_cast<std::size_t>(number("x-deduplication-max").value_or(INT64_MAX));
   while (window.size() > max) window.pop_front();
 }
 

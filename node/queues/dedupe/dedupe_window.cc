@@ -6,6 +6,7 @@
 #include <limits>
 #include <string>
 
+#include "common/base/bytes.h"
 #include "common/base/checksum.h"
 #include "common/messages/message_ids.h"
 
@@ -17,16 +18,6 @@ namespace {
 constexpr std::uint64_t kHighSeed = 0x9e3779b97f4a7c15;
 /// The size of one message id in a checkpoint: its two hashes and a timestamp, each little-endian.
 constexpr std::size_t kStoredBytes = 24;
-
-void put(std::string& to, std::uint64_t value) {
-  for (int i = 0; i < 8; ++i) to.push_back(static_cast<char>(value >> (8 * i)));
-}
-
-std::uint64_t read(const char* from) {
-  std::uint64_t value = 0;
-  for (int i = 7; i >= 0; --i) value = value << 8 | static_cast<unsigned char>(from[i]);
-  return value;
-}
 
 }  // namespace
 
@@ -88,7 +79,15 @@ void DedupeWindow::forget_old(std::int64_t now_ms, std::size_t limit) {
 }
 
 void DedupeWindow::forget(std::uint64_t count) {
-  for (; count > 0 && !order_.empty(); --count) forget_oldest();
+  for (; count > 0 && !order_.empty(); --count) {
+    evicted_through_ms_ = order_.front().time_ms;
+    forget_oldest();
+  }
+}
+
+std::uint64_t DedupeWindow::shortfall_ms(std::int64_t now_ms) const {
+  if (evicted_through_ms_ == 0 || is_expired(evicted_through_ms_, now_ms)) return 0;
+  return static_cast<std::uint64_t>(evicted_through_ms_ + limits_.window_ms - now_ms);
 }
 
 void DedupeWindow::clear() {
@@ -103,11 +102,13 @@ void DedupeWindow::save(v1::DedupeState& state) const {
   state.set_window_ms(limits_.window_ms);
   state.set_max_entries(limits_.max_entries);
   std::string& entries = *state.mutable_entries();
-  entries.reserve(order_.size() * kStoredBytes);
+  entries.resize(order_.size() * kStoredBytes);
+  char* to = entries.data();
   for (const Entry& entry : order_) {
-    put(entries, entry.id.low);
-    put(entries, entry.id.high);
-    put(entries, static_cast<std::uint64_t>(entry.time_ms));
+    store_le(to, entry.id.low);
+    store_le(to + 8, entry.id.high);
+    store_le(to + 16, static_cast<std::uint64_t>(entry.time_ms));
+    to += kStoredBytes;
   }
 }
 
@@ -123,7 +124,8 @@ Status DedupeWindow::restore(const v1::DedupeState& state) {
   limits_ = {state.window_ms(), state.max_entries()};
   for (std::size_t at = 0; at < entries.size(); at += kStoredBytes) {
     const char* const entry = entries.data() + at;
-    add({read(entry), read(entry + 8)}, static_cast<std::int64_t>(read(entry + 16)));
+    add({load_le<std::uint64_t>(entry), load_le<std::uint64_t>(entry + 8)},
+        static_cast<std::int64_t>(load_le<std::uint64_t>(entry + 16)));
   }
   return {};
 }

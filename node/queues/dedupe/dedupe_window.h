@@ -63,6 +63,8 @@ class DedupeWindow {
   void forget_old(std::int64_t now_ms, std::size_t limit);
   /// Evicts the oldest `count` ids, even if they have not expired.
   void forget(std::uint64_t count);
+  /// Returns by how much forget() has shortened the window, or 0 once those ids would have expired.
+  std::uint64_t shortfall_ms(std::int64_t now_ms) const;
 
   std::size_t entries() const { return order_.size(); }
   std::uint64_t bytes() const;
@@ -90,6 +92,7 @@ class DedupeWindow {
 
   MemoryBudget& memory_;
   DedupeLimits limits_;
+  std::int64_t evicted_through_ms_ = 0;  // the time of the last id that forget() has evicted
   /// Maps each deduplication id to the time when it was last enqueued.
   std::vector<Times> parts_ = std::vector<Times>(kParts);
   /// The ids in eviction order, oldest first. An id has one entry for each time it was enqueued.

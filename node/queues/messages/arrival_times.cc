@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "segue/v1/shard_state.pb.h"
+
 namespace segue::node {
 
 void ArrivalTimes::add(Sequence first, std::int64_t arrived_ms) {
@@ -30,6 +32,21 @@ std::optional<std::int64_t> ArrivalTimes::find(Sequence sequence) const {
                                           [&](const Span& span) { return span.first <= sequence; });
   if (after == spans_.begin()) return std::nullopt;
   return std::prev(after)->earliest_ms;
+}
+
+void ArrivalTimes::save(v1::QueueState& state) const {
+  for (const Span& span : spans_) {
+    v1::ArrivalSpan& saved = *state.add_arrivals();
+    saved.set_first(span.first.value);
+    saved.set_earliest_ms(span.earliest_ms);
+    saved.set_latest_ms(span.latest_ms);
+  }
+}
+
+void ArrivalTimes::restore(const v1::QueueState& state) {
+  spans_.clear();
+  for (const v1::ArrivalSpan& saved : state.arrivals())
+    spans_.push_back({Sequence{saved.first()}, saved.earliest_ms(), saved.latest_ms()});
 }
 
 }  // namespace segue::node

@@ -6,6 +6,10 @@
 
 #include "common/base/ids.h"
 
+namespace segue::v1 {
+class QueueState;
+}  // namespace segue::v1
+
 namespace segue::node {
 
 /// Remembers roughly when a lane's messages arrived, because segment files store that time only for
@@ -22,6 +26,9 @@ class ArrivalTimes {
   /// age, whichever is more. Returns nullopt for a message before the first one added.
   std::optional<std::int64_t> find(Sequence sequence) const;
   std::size_t size() const { return spans_.size(); }
+
+  void save(v1::QueueState& state) const;
+  void restore(const v1::QueueState& state);
 
  private:
   /// The messages from `first` up to those of the next span.

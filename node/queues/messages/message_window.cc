@@ -16,6 +16,7 @@ MessageWindow::Appended MessageWindow::append(Sequence first, const MessageBatch
   std::uint64_t bytes = 0;
   const std::uint64_t known =
       end_ > first ? std::min<std::uint64_t>(count, end_.value - first.value) : 0;
+  if (known > 0) arrivals_.edit().add(first, arrived_ms);
   std::uint32_t at = static_cast<std::uint32_t>(known);
   while (at < count) {
     const std::uint32_t position = positions.empty() ? at : positions[at];
@@ -101,6 +102,14 @@ std::uint64_t MessageWindow::body_bytes(QueueId lane, NumberRange range,
 std::optional<std::int64_t> MessageWindow::arrival_ms(Sequence sequence) const {
   const auto run = find_in_memory({sequence.value, sequence.value});
   return run && run->arrived_ms != 0 ? run->arrived_ms : arrivals_->find(sequence);
+}
+
+void MessageWindow::save_arrivals(v1::QueueState& state) const {
+  ArrivalTimes all = *arrivals_;
+  std::vector<MessageRun> unstored;
+  collect(stored_through_, UINT64_MAX, unstored);
+  for (const MessageRun& run : unstored) all.add(run.first, run.arrived_ms);
+  all.save(state);
 }
 
 void MessageWindow::open_gap(Sequence first) {

@@ -69,11 +69,14 @@ class MessageWindow {
   /// Returns the body bytes of the unsettled messages in `range`, wherever they are.
   std::uint64_t body_bytes(QueueId lane, NumberRange range,
                            const storage::MessageStore& disk) const;
-  /// Returns when an unsettled message arrived, or nullopt if it was stored before a restart or a
-  /// move. The time is exact for a message that never left memory; otherwise see ArrivalTimes.
+  /// Returns when an unsettled message arrived, or nullopt if its checkpoint lacks the
+  /// time. The time is exact for a message that never left memory; otherwise see ArrivalTimes.
   std::optional<std::int64_t> arrival_ms(Sequence sequence) const;
   /// Frees the arrival times of stored messages. Call when all messages are settled.
   void forget_arrivals() { arrivals_ = {}; }
+  /// Saves the arrival times, including those of the messages that the checkpoint will store.
+  void save_arrivals(v1::QueueState& state) const;
+  void restore_arrivals(const v1::QueueState& state) { arrivals_.edit().restore(state); }
 
   // ---- Reading ahead
 

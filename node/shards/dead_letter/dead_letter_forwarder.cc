@@ -265,10 +265,15 @@ Step DeadLetterForwarder::forward(const Turn& turn, const DeadLetters::Range& ra
       return Step::kRetryLater;
     }
     budget_.spend(kTargetCheckWork);
-    if (const auto to = recipient(turn, *target, range.first_number)) {
+    if (auto to = recipient(turn, *target, range.first_number)) {
       const bool delayed = target->delayed && !rewritten_.delayed_header.empty();
       sender_.add(turn.source, scan, *to, delayed ? rewritten_.delayed_header : rewritten_.header,
                   body, rewritten_.min_catalog_index);
+      if (target->is_also_delayed && !rewritten_.delayed_header.empty()) {
+        to->is_second_copy = true;
+        sender_.add(turn.source, scan, *to, rewritten_.delayed_header, body,
+                    rewritten_.min_catalog_index);
+      }
       ++copies;
     } else {
       scan.attempt->complete = false;
@@ -321,7 +326,9 @@ Step DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& ra
   rewritten_.multiplies = rewritten_.targets.size() > 1 || header.died_in_size() > kLongDeathChain;
   rewritten_.header = header.SerializeAsString();
   const std::int64_t delay_ms = exchange_delay_ms(header.properties());
-  if (delay_ms > 0 && std::ranges::any_of(rewritten_.targets, &DeadLetterTarget::delayed)) {
+  if (delay_ms > 0) {
+    rewritten_.multiplies |=
+        std::ranges::any_of(rewritten_.targets, &DeadLetterTarget::is_also_delayed);
     header.mutable_properties()->set_delay_ms(delay_ms);
     rewritten_.delayed_header = header.SerializeAsString();
   }

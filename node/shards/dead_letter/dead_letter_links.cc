@@ -135,18 +135,17 @@ Step DeadLetterLinks::route(std::string_view vhost, const v1::MessageHeader& hea
     return Step::kRetryLater;
   std::string serialized;
   std::optional<MessageKeys> keys;
-  for (const auto& [id, delayed, is_best_effort] : walk.destinations()) {
+  for (const auto& [id, delayed, is_best_effort, is_also_delayed] : walk.destinations()) {
     const v1::QueueDefinition* queue = catalog_.find_queue(id);
     if (queue == nullptr) continue;
-    if (!is_partitioned(*queue)) {
-      targets.push_back({id, ShardId(static_cast<std::uint16_t>(queue->shard())), delayed});
-      continue;
-    }
-    if (!keys) {
+    if (is_partitioned(*queue) && !keys) {
       serialized = header.SerializeAsString();
       keys.emplace(serialized);
     }
-    targets.push_back(partition_target(*queue, *keys, delayed));
+    const ShardId shard(static_cast<std::uint16_t>(queue->shard()));
+    targets.push_back(is_partitioned(*queue) ? partition_target(*queue, *keys, delayed)
+                                             : DeadLetterTarget{id, shard, delayed});
+    targets.back().is_also_delayed = is_also_delayed;
   }
   if (keys)
     budget.spend(RoutingBudget::header_work(serialized.size()) + kPartitionWork * targets.size());

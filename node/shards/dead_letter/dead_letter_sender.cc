@@ -68,7 +68,7 @@ void DeadLetterSender::add(const std::shared_ptr<DeadLetterSource>& source, Dead
                            const SharedBytes& body, CatalogIndex min_catalog_index) {
   // This may overestimate the size, because adjacent messages in a batch can share one header.
   std::uint64_t bytes = body.size() + header.size() + kMessageBytes;
-  Part& part = parts_[target.queue];
+  Part& part = parts_[target.stream()];
   if (!part.messages.empty() && part.batch.bytes + bytes > batch_bytes_) send(part);
   if (part.messages.empty()) {
     part.batch = {source, &scan, target, {}};
@@ -102,7 +102,8 @@ void DeadLetterSender::send(Part& part) {
   publish.set_shard(batch.target.shard.value);
   publish.add_targets()->set_queue_id(batch.target.queue.value);
   publish.mutable_targets(0)->set_is_partition(batch.target.partition_of != QueueId());
-  publish.set_producer_id(source.producer_prefix + std::to_string(batch.target.queue.value));
+  publish.set_producer_id(source.producer_prefix + std::to_string(batch.target.queue.value) +
+                          (batch.target.is_second_copy ? " delayed" : ""));
   publish.set_producer_epoch(kDeadLetterEpoch);
   publish.set_settled_below(source.settled_below);
   publish.set_multiplies(
@@ -113,7 +114,7 @@ void DeadLetterSender::send(Part& part) {
   }
   add_settled(source.done, batch.letters.size(), publish);
 
-  DeadLetterSource::Unanswered& unanswered = source.unanswered[batch.target.queue];
+  DeadLetterSource::Unanswered& unanswered = source.unanswered[batch.target.stream()];
   publish.set_follows_seq(unanswered.last_number);
   unanswered.last_number = std::max(unanswered.last_number, last);
   ++unanswered.batches;
@@ -142,7 +143,7 @@ std::optional<DeadLetterSender::Batch> DeadLetterSender::take(std::uint64_t batc
   } else {
     batch.scan->bytes -= batch.bytes;
   }
-  const auto unanswered = source.unanswered.find(batch.target.queue);
+  const auto unanswered = source.unanswered.find(batch.target.stream());
   if (--unanswered->second.batches == 0) source.unanswered.erase(unanswered);
   return std::move(batch);
 }

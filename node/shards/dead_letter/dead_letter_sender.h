@@ -86,7 +86,7 @@ class DeadLetterSender {
   Logger& log_;
   DeadLetterTransport* transport_ = nullptr;
   std::map<ShardId, ShardFlow> flows_;
-  std::map<QueueId, Part> parts_;           // by target queue
+  std::map<DeadLetterTarget::Stream, Part> parts_;
   std::map<std::uint64_t, Batch> batches_;  // by id, which is the order of sending
   std::uint64_t last_batch_ = 0;
   std::uint64_t bytes_ = 0;  // the total size of `parts_` and `batches_`

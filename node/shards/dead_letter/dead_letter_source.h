@@ -10,6 +10,7 @@
 #include "common/base/range_set.h"
 #include "common/routing/compiled_exchanges.h"
 #include "node/shards/dead_letter/dead_letter_reader.h"
+#include "node/shards/dead_letter/dead_letter_transport.h"
 #include "node/shards/dead_letter/retry_points.h"
 
 namespace segue::node {
@@ -92,7 +93,7 @@ struct DeadLetterSource {
   DeadLetterScan retry;
   RetryPoints retry_points;
   RangeSet done;  // the forwarded or dropped numbers from `settled_below` on
-  std::map<QueueId, Unanswered> unanswered;
+  std::map<DeadLetterTarget::Stream, Unanswered> unanswered;
   /// The catalog's next queue id when forwarding began, or 0 if that is unknown. Partitions that a
   /// resize replaced before then have received none of these dead letters, so they are skipped.
   QueueId first_unseen_id;

@@ -30,6 +30,15 @@ struct DeadLetterTarget {
     QueueId replaced_by;  // the lowest id among the partitions that the resize created
   };
   std::vector<Former> former{};  // oldest first
+  /// See Destination.
+  bool is_also_delayed = false;
+  /// Set while the delayed copy of such a target is sent.
+  bool is_second_copy = false;
+
+  /// Identifies the producer that sends to this target. Both copies of a dead letter have the same
+  /// number, so they need different producers.
+  using Stream = std::pair<QueueId, bool>;
+  Stream stream() const { return {queue, is_second_copy}; }
 
   /// Returns the id under which clients know the queue.
   QueueId public_id() const { return partition_of != QueueId() ? partition_of : queue; }

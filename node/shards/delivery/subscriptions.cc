@@ -34,7 +34,7 @@ Status displaced_from(const Queue& queue) {
 Status restarted_empty(const Queue& queue) {
   const std::string object = "queue " + queue.display_name();
   const std::string text =
-      object + " is transient, and has lost its messages because its node restarted; reconnect";
+      object + " is transient, and may have lost messages because its node crashed; reconnect";
   return with_cause(Status(Code::kConnectionForced, text), Cause::QUEUE_RESTARTED, {object});
 }
 

@@ -602,6 +602,7 @@ void QueueRequests::describe(const Queue& queue, v1::QueueDescription& descripti
   if (queue.dedupe) {
     description.set_dedupe_entries(queue.dedupe->entries());
     description.set_dedupe_bytes(queue.dedupe->bytes());
+    description.set_dedupe_shortfall_ms(queue.dedupe->shortfall_ms(clock_.wall_ms));
   }
   description.set_paused(queue.settings.paused);
   if (const std::optional<Duration> left = unused_.time_left(queue))

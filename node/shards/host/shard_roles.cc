@@ -132,7 +132,7 @@ Status ShardRoles::lead(ShardId id, std::uint64_t epoch, const v1::ShardHandover
   // Placement epochs count from 0, and log epochs from 1.
   shard.leader.start(
       std::make_unique<LocalLog>(parts_.context.disk, id, state.applied(), Epoch{epoch + 1}));
-  if (state.seal() || epoch != state.epoch()) {
+  if (state.seal() || epoch != state.epoch() || state.kept_transient_id() != 0) {
     ShardCommand command(EpochStartCommand{epoch});
     SEGUE_RETURN_IF_ERROR(shard.leader.propose(command, true));
   }
@@ -152,7 +152,9 @@ void ShardRoles::start_serving(Shard& shard, const v1::ShardHandover* handover,
     warn_of_ignored_handover(parts_.context.log, id);
     handover = nullptr;
   }
-  shard.transient_id = handover != nullptr ? handover->transient_id() : next_transient_id_++;
+  shard.transient_id =
+      handover != nullptr ? handover->transient_id() : shard.state.kept_transient_id();
+  if (shard.transient_id == 0) shard.transient_id = next_transient_id_++;
   shard.serving_since_ms = parts_.context.clock.wall_ms;
   shard.state.start_serving(handover, min_dead_number);
   if (policies_ != nullptr) policies_->add_shard(id);

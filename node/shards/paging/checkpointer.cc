@@ -175,10 +175,13 @@ void Checkpointer::begin_shutdown(std::function<void()> done) {
   todo_.clear();
   requested_.clear();
   add_changed_shards();
-  // A queue is removed before its deletion commits, so a shard with pending commands may differ
-  // from its checkpoint too.
   for (const auto& [id, shard] : shards_.all()) {
-    if (!shard->leader.has_pending() || shard->state.applied() > shard->state.checkpointed())
+    ShardStateMachine& state = shard->state;
+    const bool keeps_transient =
+        state.serving() && !shard->replica.is_active() && state.keep_transient(shard->transient_id);
+    // A queue is removed before its deletion commits, so a shard with pending commands may differ
+    // from its checkpoint too.
+    if (!(keeps_transient || shard->leader.has_pending()) || state.applied() > state.checkpointed())
       continue;
     forced_.insert(id);
     todo_.push_back(id);

@@ -67,8 +67,8 @@ void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
              {"limit", memory_.shares().id_bytes()},
              {"largest", largest.front()->display_name()},
              {"advice",
-              "the oldest ids are being evicted early; raise the node's memory_limit or lower "
-              "x-deduplication-max on its queues"}});
+              "the oldest ids are being evicted early; raise the node's memory_limit, or shorten "
+              "x-deduplication-window on its queues"}});
 }
 
 }  // namespace segue::node

@@ -57,6 +57,7 @@ void ChannelTable::on_session_frame(const v1::RouterFrame& frame, const SharedBy
   } else if (frame.consumer_cancelled().timed_out_tag() != 0) {
     on_timed_out(frame.consumer_cancelled());
   } else if (frame.has_consumer_cancelled()) {
+    if (context_.fail_if_restarted(frame.consumer_cancelled().reason())) return;
     const std::uint64_t consumer = frame.consumer_cancelled().consumer();
     if (Consumers* consumers = consumers_of(consumer)) consumers->on_cancelled(consumer);
   }

@@ -30,6 +30,7 @@ class ChannelTable {
   /// Returns true if Channel::may_defer_settlements() is true for any channel.
   bool may_defer_settlements() const;
   std::size_t size() const { return channels_.size(); }
+  bool contains(ChannelNumber number) const { return channels_.contains(number); }
   std::uint64_t memory_bytes() const;
   /// Adds the open channels to the channel_details of `session`.
   void describe(v1::SessionDescription& session) const;

@@ -133,10 +133,14 @@ void Connection::on_frame(const Frame& frame) {
     if (stage_ != Stage::kOpen) {
       return context_.fail(Status(Code::kChannelError, "the connection is not open yet"));
     }
-    if (frame.channel <= tuning_.channel_max) return channels_.on_frame(frame);
+    // As in RabbitMQ, the limit is on the count. Some clients never reuse a number.
+    if (channels_.size() < tuning_.channel_max || channels_.contains(frame.channel))
+      return channels_.on_frame(frame);
     return context_.fail(
-        Status(Code::kNotAllowed, fmt::format("channel {} is above the negotiated channel_max ({})",
-                                              frame.channel, tuning_.channel_max)),
+        Status(Code::kNotAllowed,
+               fmt::format("number of channels opened ({0}) has reached the negotiated "
+                           "channel_max ({0})",
+                           tuning_.channel_max)),
         MethodId::kChannelOpen);
   }
   if (frame.type == Frame::Type::kHeartbeat) return;

@@ -72,14 +72,16 @@ Status Consumers::make_request(const Method& consume, const std::string& queue,
   wanted.set_no_ack(consume.flag("no-ack"));
   wanted.set_exclusive(consume.flag("exclusive"));
   wanted.set_ignore_unknown_arguments(true);
+  wanted.set_cancel_on_restart(context_.is_subscription(queue));
   return rabbitmq::read_table(consume.bytes("arguments"), *wanted.mutable_arguments());
 }
 
 const std::string& Consumers::on_started(const Method& consume, const std::string& queue,
                                          const v1::ConsumeOk& started) {
   const std::uint64_t number = started.consumer();
-  const Consumer& consumer = consumers_[number] = {std::move(starting_tag_), consume.flag("no-ack"),
-                                                   reports_delivery_count(context_, queue)};
+  const Consumer& consumer =
+      consumers_[number] = {std::move(starting_tag_), queue, consume.flag("no-ack"),
+                            reports_delivery_count(context_, queue)};
   numbers_[consumer.tag] = number;
   context_.consumer_channels[number] = channel_;
   const auto* definition = context_.find_queue(queue);
@@ -166,11 +168,11 @@ void Consumers::write(const DeliveredBatch& delivery) {
     const auto header = context_.services.deliveries.convert(
         messages.header(message), context_.vhost,
         consumer.reports_count ? std::optional(delivery.delivery_count(message)) : std::nullopt,
-        output.max_property_bytes(), delivery.offset(message));
+        delivery.offset(message));
     output.method(channel_, MethodId::kBasicDeliver,
                   {consumer.tag, tag++, header.counted || delivery.redelivered(message),
                    header.exchange, header.routing_key});
-    output.content(channel_, header.properties, messages.body_view(message));
+    context_.write_content(channel_, consumer.queue, header, messages.body_view(message));
   }
   context_.link.on_delivered(delivery.consumer(), delivery.tag(count - 1),
                              {start, output.offset() - 1});
@@ -190,12 +192,12 @@ bool Consumers::take_reply(std::string_view vhost, std::string_view serialized_h
     context_.services.requesters.erase(reply_address_);
     return false;
   }
-  const auto converted = context_.services.deliveries.convert(
-      serialized_header, vhost, std::nullopt, output.max_property_bytes());
+  const auto converted =
+      context_.services.deliveries.convert(serialized_header, vhost, std::nullopt);
   output.method(channel_, MethodId::kBasicDeliver,
                 {consumers_.at(reply_consumer_).tag, tags_.add(reply_consumer_, {1, 1}, false),
                  false, converted.exchange, converted.routing_key});
-  output.content(channel_, converted.properties, body);
+  context_.write_content(channel_, "", converted, body);
   context_.link.on_output_added();
   return true;
 }

@@ -59,6 +59,7 @@ class Consumers {
  private:
   struct Consumer {
     std::string tag;
+    std::string queue;
     bool no_ack;
     bool reports_count;  // adds x-delivery-count, as a quorum queue does
     bool cancelling = false;

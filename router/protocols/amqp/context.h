@@ -19,7 +19,7 @@ struct Services : WireServices {
   explicit Services(const WireServices& router) : WireServices(router) {}
 
   PublishConverter publishes{core};
-  DeliveryConverter deliveries{catalog, log};
+  DeliveryConverter deliveries{catalog};
   /// The channels that can take direct replies without a node, by their reply address.
   std::map<std::string, Consumers*, std::less<>> requesters = {};
 };
@@ -33,6 +33,18 @@ struct Context : WireContext {
   void fail(Status error, MethodId cause = MethodId::kNone) {
     if (!failure) failed_method = cause;
     WireContext::fail(std::move(error));
+  }
+
+  /// Writes the content of a message from `queue`, which is empty for a return or a direct reply.
+  /// As in RabbitMQ, the properties are sent whole even if they exceed the client's frame_max.
+  void write_content(ChannelNumber channel, std::string_view queue,
+                     const DeliveryConverter::Converted& header, BodyView body) {
+    const std::size_t needed = kHeaderFrameBytes + header.properties.size();
+    if (needed > output.frame_max()) {
+      services.core.oversized_headers().add(
+          {vhost, queue, header.routing_key, header.message_id, needed, output.frame_max()});
+    }
+    output.content(channel, header.properties, body);
   }
 
   Services& services;

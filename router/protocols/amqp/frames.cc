@@ -74,7 +74,6 @@ void FrameWriter::close(ChannelNumber channel, const Status& error, MethodId cau
 }
 
 void FrameWriter::content(ChannelNumber channel, std::string_view properties, BodyView body) {
-  SEGUE_CHECK(properties.size() <= max_property_bytes());
   frame(Frame::Type::kHeader, channel, [&] {
     append_number(buffer_, kBasicClass << 16, 4);  // the class, and a weight of 0
     append_number(buffer_, body.size(), 8);

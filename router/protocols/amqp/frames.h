@@ -17,6 +17,8 @@ namespace segue::router::amqp {
 inline constexpr std::string_view kProtocolHeader{"AMQP\0\0\x09\x01", 8};
 /// The bytes of a frame besides its payload.
 inline constexpr std::size_t kFrameOverhead = 8;
+/// The size of a content header's frame without its properties.
+inline constexpr std::size_t kHeaderFrameBytes = kFrameOverhead + 12;
 
 struct Frame {
   enum class Type : std::uint8_t { kMethod = 1, kHeader = 2, kBody = 3, kHeartbeat = 8 };
@@ -35,19 +37,14 @@ Result<std::optional<Frame>> read_frame(InputBuffer& input, std::size_t frame_ma
 class FrameWriter : public OutputBuffer {
  public:
   void set_frame_max(std::size_t bytes) { frame_max_ = bytes; }
-  /// Returns the size of the largest property list that fits a content header.
-  std::size_t max_property_bytes() const {
-    constexpr std::size_t kClassWeightAndBodySize = 12;
-    return frame_max_ - kFrameOverhead - kClassWeightAndBodySize;
-  }
+  std::size_t frame_max() const { return frame_max_; }
 
   void protocol_header();
   void heartbeat();
   void method(ChannelNumber channel, MethodId id, std::initializer_list<Argument> arguments = {});
   /// Writes channel.close or, on channel 0, connection.close. `cause` is the failed method.
   void close(ChannelNumber channel, const Status& error, MethodId cause);
-  /// Writes a content header with the property list `properties`, and the body frames. Requires
-  /// that the list has at most max_property_bytes().
+  /// Writes a content header with the property list `properties`, and the body frames.
   void content(ChannelNumber channel, std::string_view properties, BodyView body);
 
  private:

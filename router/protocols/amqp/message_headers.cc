@@ -98,13 +98,9 @@ Status PublishConverter::read_header(const Method& publish, std::string_view pro
 DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
                                                         std::string_view vhost,
                                                         std::optional<std::uint32_t> delivery_count,
-                                                        std::size_t max_bytes,
                                                         std::optional<std::uint64_t> offset) {
-  constexpr std::size_t kOffsetHeaderBytes = 4 + 1 + kStreamOffset.size() + 1 + 8;
-  if (offset) max_bytes -= kOffsetHeaderBytes;
-  if (uses_catalog_ || max_bytes != max_bytes_ || offset.has_value() != (offset_at_ != 0) ||
-      header != serialized_ || delivery_count != delivery_count_) {
-    max_bytes_ = max_bytes;
+  if (uses_catalog_ || offset.has_value() != (offset_at_ != 0) || header != serialized_ ||
+      delivery_count != delivery_count_ || properties_.empty()) {
     serialized_ = header;
     delivery_count_ = delivery_count;
     // The publisher's router has checked that the header can be parsed.
@@ -121,19 +117,11 @@ DeliveryConverter::Converted DeliveryConverter::convert(std::string_view header,
     if (offset) header_.mutable_properties()->mutable_headers()->erase(std::string(kStreamOffset));
     properties_.clear();
     rabbitmq::append_properties(properties_, header_.properties());
-    if (const std::size_t bytes = properties_.size(); bytes > max_bytes) {
-      const std::size_t omitted = rabbitmq::omit_largest_headers(properties_, max_bytes);
-      log_.warn("amqp_headers_omitted",
-                {{"exchange", header_.exchange()},
-                 {"routing_key", header_.routing_key()},
-                 {"headers", omitted},
-                 {"property_bytes", bytes},
-                 {"advice", "send smaller headers, or raise the consumer's frame_max"}});
-    }
     offset_at_ = offset ? rabbitmq::append_integer_header(properties_, kStreamOffset) : 0;
   }
   if (offset) store_number(properties_.data() + offset_at_, *offset, 8);
-  return {header_.exchange(), header_.routing_key(), properties_, counted_};
+  return {header_.exchange(), header_.routing_key(), header_.properties().message_id(), properties_,
+          counted_};
 }
 
 }  // namespace segue::router::amqp

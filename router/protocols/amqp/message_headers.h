@@ -50,30 +50,28 @@ class DeliveryConverter {
   struct Converted {
     std::string_view exchange;
     std::string_view routing_key;
+    std::string_view message_id;
     std::string_view properties;
     bool counted;  // has x-delivery-count, so the delivery must be flagged as redelivered
   };
 
-  DeliveryConverter(const CatalogView& catalog, Logger& log) : catalog_(catalog), log_(log) {}
+  explicit DeliveryConverter(const CatalogView& catalog) : catalog_(catalog) {}
 
-  /// Converts a serialized MessageHeader. Leaves out the largest headers, with a warning, if the
-  /// properties exceed `max_bytes`. The result is valid until the next call.
+  /// Converts a serialized MessageHeader. The result is valid until the next call.
   ///
   /// `delivery_count` is set for a delivery from a quorum queue of `vhost`, and becomes the header
   /// x-delivery-count; see reported_delivery_count(). An `offset` becomes the header
   /// x-stream-offset.
   Converted convert(std::string_view header, std::string_view vhost,
-                    std::optional<std::uint32_t> delivery_count, std::size_t max_bytes,
+                    std::optional<std::uint32_t> delivery_count,
                     std::optional<std::uint64_t> offset = {});
 
  private:
   const CatalogView& catalog_;
-  Logger& log_;
   std::string serialized_;
   std::optional<std::uint32_t> delivery_count_;
   bool uses_catalog_ = false;  // the result depends on the catalog, so it cannot be reused
   bool counted_ = false;
-  std::size_t max_bytes_ = 0;
   std::size_t offset_at_ = 0;  // the position of the offset in `properties_`, or 0 if it has none
   v1::MessageHeader header_;
   std::string properties_;

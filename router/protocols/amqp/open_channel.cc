@@ -204,14 +204,13 @@ Result<Step> OpenChannel::get(const Method& method) {
     const std::uint32_t count = batch.delivery_count().empty() ? 0 : batch.delivery_count(0);
     const auto header = context_.services.deliveries.convert(
         batch.messages().headers(0).SerializeAsString(), context_.vhost,
-        reports_delivery_count(context_, queue) ? std::optional(count) : std::nullopt,
-        context_.output.max_property_bytes());
+        reports_delivery_count(context_, queue) ? std::optional(count) : std::nullopt);
     context_.output.method(
         number_, MethodId::kBasicGetOk,
         {tags_.add(0, {got.tag(), got.tag()}, !no_ack),
          header.counted || (!batch.redelivered().empty() && batch.redelivered(0)), header.exchange,
          header.routing_key, std::min<std::uint64_t>(got.remaining(), UINT32_MAX)});
-    context_.output.content(number_, header.properties, answered.body);
+    context_.write_content(number_, queue, header, answered.body);
     return Step::kDone;
   });
 }

@@ -113,14 +113,13 @@ Status Publisher::on_outcome(NumberRange numbers, const v1::Error* error) {
 void Publisher::on_return(const v1::Return& returned, BodyView body) {
   flush_confirms();
   const auto header =
-      context_.services.deliveries.convert(returned.header().SerializeAsString(), {}, std::nullopt,
-                                           context_.output.max_property_bytes());
+      context_.services.deliveries.convert(returned.header().SerializeAsString(), {}, std::nullopt);
   const std::string_view queue = returned.header().direct_queue();
   context_.output.method(channel_, MethodId::kBasicReturn,
                          {static_cast<int>(Code::kNoRoute), "NO_ROUTE",
                           queue.empty() ? std::string_view(header.exchange) : kEnqueueExchange,
                           queue.empty() ? std::string_view(header.routing_key) : queue});
-  context_.output.content(channel_, header.properties, body);
+  context_.write_content(channel_, "", header, body);
 }
 
 void Publisher::flush_confirms() {

@@ -138,8 +138,9 @@ Status Topology::make_request(const Method& method, v1::Request& request) const 
     case MethodId::kQueueDelete: {
       SEGUE_ASSIGN_OR_RETURN(name, queue_of(method));
       request.mutable_queue_delete()->set_name(name);
-      if (names_stream(context_, name)) return {};  // RabbitMQ ignores the conditions
-      request.mutable_queue_delete()->set_if_unused(method.flag("if-unused"));
+      // RabbitMQ reports no consumers for a stream, so it always counts as unused.
+      request.mutable_queue_delete()->set_if_unused(method.flag("if-unused") &&
+                                                    !names_stream(context_, name));
       request.mutable_queue_delete()->set_if_empty(method.flag("if-empty"));
       return {};
     }

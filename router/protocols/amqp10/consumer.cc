@@ -63,6 +63,8 @@ Status Consumer::start(const Attach& attach) {
   wanted.set_paused(source_ != Source::kReplies);
   wanted.set_prefetch_count(1);
   wanted.set_ignore_unknown_arguments(true);
+  wanted.set_cancel_on_restart(source_ != Source::kReplies &&
+                               (attach.is_dynamic || context_.is_subscription(wanted.queue())));
   if (!wanted.queue().empty()) {
     consume(std::move(message));
     return {};
@@ -89,6 +91,7 @@ void Consumer::consume(v1::Request message) {
 
 void Consumer::on_cancelled(const v1::Error& reason) {
   is_subscribed_ = false;
+  if (context_.fail_if_restarted(reason)) return;
   const Status error = rabbitmq::translate_error(reason, context_.vhost);
   fail(is_not_found(reason) ? Status(kResourceDeleted, error.message()) : error);
 }

@@ -51,6 +51,8 @@ Connection::Connection(Services& services, ClientIds& client_ids, const tcp::Soc
             publisher_.describe(record);
             in_flight_.describe(record);
             deliveries_.describe(record);
+            if (is_storing_session_ && will_ != nullptr)
+              save_will(context_.services, client(), *will_, record);
           },
           [this](const v1::MqttSessionRecord& late) { publisher_.restore(late); }) {}
 
@@ -278,6 +280,7 @@ void Connection::accept(const v1::MqttSessionRecord& record) {
   for (const std::string& filter : record.retained_filters())
     retained_.start(filter, backlog_.end(), nullptr);
   if (record.retained_filters_size() > 0) record_.save_later();
+  if (record.has_will()) record_.save_now();  // which cancels it
   // Start now, because a predecessor may be changing the expiry of a client that never subscribes.
   (void)queue_.await_earlier_changes();
 }
@@ -450,7 +453,10 @@ void Connection::write_close(const Status* error) {
 
 void Connection::clear() {
   if (stage_ <= Stage::kClaimingId) return;
-  if (context_.accepted && will_ != nullptr) client_ids_.wills().add(client(), std::move(*will_));
+  if (context_.accepted && will_ != nullptr) {
+    if (record_.has_stored_will()) will_->storage = Will::Storage::kRecord;
+    client_ids_.wills().add(client(), std::move(*will_));
+  }
   context_.services.fences.remove(*client().fence);
   client_ids_.release(*this);
 }

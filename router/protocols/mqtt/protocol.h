@@ -1,6 +1,7 @@
 #pragma once
 
 #include "router/protocols/mqtt/connection.h"
+#include "router/protocols/mqtt/publish/will_search.h"
 
 namespace segue::router::mqtt {
 
@@ -15,6 +16,7 @@ class Protocol final : public WireProtocol {
   }
   void on_tick() override {
     client_ids_.on_tick();
+    will_search_.on_tick();
     wills_.on_tick();
   }
   bool end_iteration() override {
@@ -32,6 +34,7 @@ class Protocol final : public WireProtocol {
   Services services_;
   ClientIds client_ids_{services_};
   Wills& wills_ = client_ids_.wills();
+  WillSearch will_search_{services_, wills_};
 };
 
 }  // namespace segue::router::mqtt

@@ -3,10 +3,12 @@
 import contextlib
 
 import pytest
+from google.protobuf.json_format import ParseDict
 from pika import spec
 
 from amqp_client import Closed, Connection, method_frame, properties
 from cluster import eventually
+from native_session import Session, protocol
 
 pytestmark = pytest.mark.slow
 
@@ -97,22 +99,27 @@ def test_the_stream_ends_before_the_router_stops_waiting_for_the_client(connect)
     eventually(is_half_closed)
 
 
-def test_leaves_out_the_headers_that_do_not_fit_a_frame(cluster, connect, channel):
+def test_headers_that_exceed_a_frame_are_sent_whole(cluster, connect, channel):
     headers = {"large": [1] * 15000, "medium": "x" * 5000, "small": "kept"}
-    message = {"routing_key": "q", "payload": "body", "properties": {"headers": headers, "message_id": "m"}}
+    message = {"routing_key": "q", "payload": "body", "properties": {"headers": headers, "message_id": "m-7"}}
     cluster.api("POST", "exchanges/%2F/amq.default/publish", message)
-    small = connect(frame_max=4096).channel()
-    small.consume("q")
-    received = small.receive()
-    assert received.properties.headers == {"small": "kept", "x-omitted-headers": 2}
-    assert (received.body, received.properties.message_id) == (b"body", "m")
-    cluster.wait_for_log("r1", "amqp_headers_omitted")
-    small.close()
-    assert set(channel.get("q").properties.headers) == {"medium", "small", "x-omitted-headers"}
+    strict = connect(frame_max=4096).channel()
+    strict.consume("q")
+    with pytest.raises(AssertionError):
+        strict.receive()
+    strict.connection.disconnect()
+    eventually(lambda: channel.ready("q") == 1)
+    needed = int(cluster.wait_for_log("r1", r"exceeds_frame_max .*queue=q .*message_id=m-7 needed_frame_max=(\d+)")[1])
+    assert f"the id 'm-7' needs a frame_max of {needed}" in " ".join(cluster.segue("queue", "show", "q").split())
+
+    channel.connection.frame_max = needed
+    assert channel.get("q").properties.headers == headers
+    assert "frame_max" not in cluster.segue("queue", "show", "q")
 
 
-def test_a_header_that_fills_a_frame_is_intact_until_it_grows(connect):
+def test_a_header_that_outgrows_a_frame_stays_whole(connect):
     channel = connect(frame_max=4096).channel()
+    channel.connection.frame_max = 8192  # as lenient as pika
     channel.declare("dead")
     channel.declare("q", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
     full = properties(headers={"h": "x" * 4063})
@@ -122,10 +129,26 @@ def test_a_header_that_fills_a_frame_is_intact_until_it_grows(connect):
     assert message.encoded_properties == full
     channel.send(spec.Basic.Reject(message.method.delivery_tag, requeue=False))
     headers = eventually(lambda: channel.get("dead")).properties.headers
-    assert headers["x-omitted-headers"] == 1 and "x-death" in headers
+    assert headers["h"] == "x" * 4063 and "x-death" in headers
 
     channel.publish("nowhere", encoded=properties(headers={"h": "x" * 4064}), mandatory=True)
-    assert channel.receive().properties.headers == {"x-omitted-headers": 1}
+    assert channel.receive().properties.headers == {"h": "x" * 4064}
+
+
+def test_a_native_text_that_amqp_cannot_deliver_is_refused(cluster, channel):
+    def refusal(**values):
+        batch = ParseDict({"batch": {"headers": [{"routing_key": "q", "properties": values}]}}, protocol.Publish()).batch
+        return session.publish([(batch.headers[0], b"")])[0]
+
+    session = Session(cluster.endpoint(), "/", ("", ""))
+    for name in "content_type", "content_encoding", "correlation_id", "reply_to", "message_id", "type", "app_id":
+        assert refusal(**{name: "x" * 255}) is None
+        assert getattr(channel.get("q").properties, name) == "x" * 255
+        assert f"{name} is longer than 255 bytes" in refusal(**{name: "x" * 256}).text
+    long_name = {"x" * 256: {"int_value": 1}}
+    assert refusal(headers=long_name).code == refusal(headers={"a": {"table_value": {"fields": long_name}}}).code == 406
+    assert refusal(group_id="x" * 256, headers={"a": {"string_value": "x" * 20000}}) is None
+    session.close()
 
 
 def test_a_transaction_may_take_a_quarter_of_the_routers_memory(make_cluster):

@@ -83,6 +83,17 @@ def test_honours_a_lower_frame_size_and_channel_limit(connect):
     assert closure(connection.channel) == (0, 530)
 
 
+def test_the_channel_limit_counts_open_channels(connect):
+    connection = connect(channel_max=2)
+    connection.last_channel = 65532
+    first, second = connection.channel(), connection.channel()
+    first.close()
+    assert connection.channel().number == 65535
+    second.declare("q")
+    connection.last_channel = 0
+    assert closure(connection.channel) == (0, 530)
+
+
 def test_the_management_api_lists_channels_and_consumers(cluster, connect):
     connection = connect()
     publishing, closed, consuming = (connection.channel() for _ in range(3))

@@ -1,11 +1,14 @@
 """Routing with several keys, delays behind other exchanges, and topologies that are expensive to route through."""
 
+import struct
 from pathlib import Path
 
+import pytest
 from pika import spec
 
 from amqp_client import properties
 from cluster import eventually
+from queue_helpers import status
 
 HOUR_MS = 3_600_000
 
@@ -13,6 +16,10 @@ HOUR_MS = 3_600_000
 def exchange(channel, name, kind, **arguments):
     named = {key.replace("_", "-"): value for key, value in arguments.items()}
     channel.call(spec.Exchange.Declare(exchange=name, type=kind, arguments=named))
+
+
+def delayed_count(cluster):
+    return status(cluster, "q")["messages_delayed"]
 
 
 def bind(channel, source, queue, key="", **arguments):
@@ -71,7 +78,36 @@ def test_only_the_queues_behind_a_delayed_exchange_wait(channel):
     publish(channel, "front", "unbound", x_delay=HOUR_MS)
     assert [channel.ready(queue) for queue in now + later] == [1] * 12 + [0] * 12
     publish(channel, "front", "k", x_delay=50)
-    eventually(lambda: [channel.ready(queue) for queue in now + later] == [2] * 12 + [1] * 12)
+    eventually(lambda: [channel.ready(queue) for queue in now + later] == [3] + [2] * 11 + [1] * 12)
+
+
+@pytest.mark.parametrize("is_dead_letter", [False, True])
+def test_a_queue_on_a_direct_and_a_delayed_path_gets_both_copies(cluster, channel, is_dead_letter):
+    for name in "front", "shared":
+        exchange(channel, name, "fanout")
+    exchange(channel, "later", "x-delayed-message", x_delayed_type="fanout")
+    for source, destination in ("front", "shared"), ("front", "later"), ("later", "shared"):
+        channel.call(spec.Exchange.Bind(destination=destination, source=source))
+    bind(channel, "shared", "q")
+    channel.declare("dies", arguments={"x-message-ttl": 0, "x-dead-letter-exchange": "front"})
+    route = ("", "dies") if is_dead_letter else ("front", "")
+    for headers in [{}] + [{"x_delay": HOUR_MS}] * 3:
+        publish(channel, *route, **headers)
+    eventually(lambda: (channel.ready("q"), delayed_count(cluster)) == (4, 3))
+
+
+def test_a_delay_may_have_any_numeric_type(cluster, channel):
+    exchange(channel, "later", "x-delayed-message", x_delayed_type="fanout")
+    bind(channel, "later", "q")
+    channel.call(spec.Confirm.Select())
+    values = [b"f" + struct.pack(">f", HOUR_MS), b"d" + struct.pack(">d", HOUR_MS + 0.5),
+              b"D" + struct.pack(">BI", 1, 10 * HOUR_MS), b"i" + struct.pack(">I", HOUR_MS),
+              b"d" + struct.pack(">d", float("inf")), b"d" + struct.pack(">d", float("nan"))]
+    for value in values:
+        table = b"\x07x-delay" + value
+        channel.publish("", exchange="later", encoded=struct.pack(">HI", 0x2000, len(table)) + table)
+    assert not channel.await_confirms(range(1, len(values) + 1))
+    assert (channel.ready("q"), delayed_count(cluster)) == (1, 5)
 
 
 def test_hash_weights_do_not_fill_the_memory_of_routers_or_nodes(cluster, channel):

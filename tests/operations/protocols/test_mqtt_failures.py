@@ -274,7 +274,7 @@ def test_a_reconnect_at_another_router_cancels_a_delayed_will(broker, name, is_c
         returning.abort()
 
 
-def test_an_orderly_shutdown_publishes_all_wills(broker, name):
+def test_an_orderly_shutdown_publishes_the_wills_that_have_no_delay(broker, name):
     with keep(broker, name) as watcher:
         watcher.subscribe(f"{name}/+", qos=1)
         waiting = keep(broker, f"{name}-w", "r2", will=Will(f"{name}/waiting", "x", qos=1, will_delay=600))
@@ -283,7 +283,7 @@ def test_an_orderly_shutdown_publishes_all_wills(broker, name):
         assert broker.stop("r2", signal.SIGTERM) == 0
         for client in clients:
             assert client.wait_closed() is None
-        assert sorted(one.topic for one in watcher.messages(4)) == [f"{name}/{end}" for end in (0, 1, 2, "waiting")]
+        assert sorted(one.topic for one in watcher.messages(3)) == [f"{name}/{qos}" for qos in range(3)]
         watcher.subscribe(f"{name}/#", qos=1)
         assert len(watcher.drain()) == 3
 

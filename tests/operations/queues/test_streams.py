@@ -286,3 +286,12 @@ def test_the_message_age_counts_only_what_a_consumer_has_yet_to_read(cluster):
     channel.receive()
     eventually(lambda: age() == 0)
     assert status(cluster, "s")["head_age_ms"] > 100
+
+
+def test_if_empty_refuses_a_stream_that_has_messages(cluster):
+    channel = open_channel(cluster)
+    channel.declare("events", arguments={"x-queue-type": "stream"})
+    publish(cluster, "events", [b"one"])
+    with pytest.raises(Closed, match="not empty"):
+        channel.call(spec.Queue.Delete(queue="events", if_empty=True))
+    assert open_channel(cluster).ready("events") == 1

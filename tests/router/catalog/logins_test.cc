@@ -66,7 +66,7 @@ TEST_F(Logins, AppliesTheEntireFeedBeforeAdmittingSessions) {
   user.set_password_hash(hash_password("ann"));
   user.set_administrator(true);
   from_node("n1", frame);
-  EXPECT_EQ(client.next_close(), number(Code::kAccessRefused));
+  EXPECT_EQ(client.next_close(), number(Code::kConnectionForced));
 }
 
 TEST_F(Logins, AProvisionalSessionCannotChangeTheCatalogAndClosesIfUsersExist) {
@@ -80,7 +80,7 @@ TEST_F(Logins, AProvisionalSessionCannotChangeTheCatalogAndClosesIfUsersExist) {
   EXPECT_TRUE(n1.catalog_requests().empty());
   feeding_node = "n1";
   make_user("ann", true);
-  EXPECT_EQ(client.next_close(), number(Code::kAccessRefused));
+  EXPECT_EQ(client.next_close(), number(Code::kConnectionForced));
 }
 
 TEST_F(Logins, AProvisionalSessionStaysOpenIfNoUsersExist) {
@@ -93,9 +93,37 @@ TEST_F(Logins, AProvisionalSessionStaysOpenIfNoUsersExist) {
   request.mutable_set_user()->set_name("ann");
   client.request(1, std::move(request));
   EXPECT_EQ(n1.catalog_requests().size(), 1u);
-  // Creating the first user does not close existing sessions.
+  // The session that creates the first user may finish its command.
   make_user("ann", true);
   EXPECT_TRUE(client.quiet());
+}
+
+TEST_F(Logins, TheSessionThatCreatedTheFirstUserClosesOnceItIsIdle) {
+  begin();
+  TestClient client(*router, clients, "c1");
+  log_in(client, "anyone");
+  ASSERT_TRUE(client.next().has_hello_ok());
+  v1::Request request;
+  request.mutable_set_user()->set_name("ann");
+  client.request(1, std::move(request));
+  const auto forwarded = n1.catalog_requests();
+  ASSERT_EQ(forwarded.size(), 1u);
+  make_user("ann", true);
+  v1::NodeFrame frame;
+  v1::CatalogReply& reply = *frame.mutable_catalog_replies()->add_replies();
+  reply.set_request_id(forwarded[0].request_id());
+  reply.mutable_outcome()->set_index(catalog_index);
+  from_node("n1", frame);
+  EXPECT_FALSE(client.next_reply().has_error());
+  for (std::uint64_t id = 2; id < 6; ++id) {
+    advance(milliseconds(4000));
+    v1::Request listing;
+    listing.mutable_list_users();
+    client.request(id, std::move(listing));
+    EXPECT_FALSE(client.next_reply().has_error());
+  }
+  advance(milliseconds(10'100));
+  EXPECT_EQ(client.next_close(), number(Code::kConnectionForced));
 }
 
 TEST_F(Logins, UsersWhoDeleteThemselvesGetTheReply) {

@@ -16,11 +16,28 @@ constexpr std::int64_t kRecordMarginMs = 7LL * 24 * 3'600'000;
 // A key that never has a value. Removing it stores the writer's fence and changes nothing else.
 constexpr char kFenceKey[] = "fence";
 
+}  // namespace
+
 std::string record_key(const Client& client) {
   return "client." + client.id;
 }
 
-}  // namespace
+std::string serialize_record(v1::MqttSessionRecord& record, std::uint64_t queue_id) {
+  if (record.ByteSizeLong() > 0) record.set_queue_id(queue_id);
+  return record.SerializeAsString();
+}
+
+DetachedPublisher::Job record_write(const Client& client, std::uint64_t seq, std::string key,
+                                    std::string value) {
+  const std::int64_t ttl_ms = std::int64_t{client.session_expiry_seconds} * 1000 + kRecordMarginMs;
+  v1::MessageHeader header;
+  header.mutable_properties()->set_expiration(std::to_string(std::min(ttl_ms, kMaxExpirationMs)));
+  DetachedPublisher::Job job{client, producer_id(*client.fence, FencedProducer::kSessionRecord),
+                             seq};
+  job.header = internal_header(header, kMqttRecordQueue, std::move(key), !value.empty());
+  job.body = std::move(value);
+  return job;
+}
 
 // ---- reading
 
@@ -104,8 +121,7 @@ void SessionRecord::write() {
   if (context_.services.time.now < next_timer()) return;
   v1::MqttSessionRecord record;
   describe_(record);
-  if (record.ByteSizeLong() > 0) record.set_queue_id(queue_id_);
-  std::string value = record.SerializeAsString();
+  std::string value = serialize_record(record, queue_id_);
   context_.spend(4 * value.size());
   const bool is_needed = value != stored_ || defers_output();
   if (is_needed && fencing_ == Fencing::kNeeded) return write_fence();
@@ -116,16 +132,9 @@ void SessionRecord::write() {
 }
 
 void SessionRecord::start_write(std::string key, std::string value) {
-  const Client& client = context_.client;
-  const std::int64_t ttl_ms = std::int64_t{client.session_expiry_seconds} * 1000 + kRecordMarginMs;
-  v1::MessageHeader header;
-  header.mutable_properties()->set_expiration(std::to_string(std::min(ttl_ms, kMaxExpirationMs)));
-  DetachedPublisher::Job job{client, producer_id(*client.fence, FencedProducer::kSessionRecord),
-                             ++writes_};
-  job.header = internal_header(header, kMqttRecordQueue, std::move(key), !value.empty());
-  job.body = std::move(value);
-  writer_ = std::make_unique<DetachedPublisher>(context_.services, std::move(job),
-                                                [this] { context_.owner.wake(); });
+  writer_ = std::make_unique<DetachedPublisher>(
+      context_.services, record_write(context_.client, ++writes_, std::move(key), std::move(value)),
+      [this] { context_.owner.wake(); });
 }
 
 void SessionRecord::poll() {

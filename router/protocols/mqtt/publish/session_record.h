@@ -9,6 +9,14 @@
 
 namespace segue::router::mqtt {
 
+std::string record_key(const Client& client);
+/// Returns the stored form of the session in the queue `queue_id`, which is empty without any
+/// state.
+std::string serialize_record(v1::MqttSessionRecord& record, std::uint64_t queue_id);
+/// Returns the job that stores `value` under `key`, or removes the key if `value` is empty.
+DetachedPublisher::Job record_write(const Client& client, std::uint64_t seq, std::string key,
+                                    std::string value);
+
 /// Stores the open exchanges of a kept session, so that any router can continue them. Does nothing
 /// for other sessions. Not thread-safe.
 ///
@@ -56,6 +64,7 @@ class SessionRecord {
   bool pauses_input() const { return is_busy() && (defers_output() || input_awaits_fence_); }
   /// Returns true if the output will never be released.
   bool has_failed() const { return defers_output() && !enabled(); }
+  bool has_stored_will() const { return parse(stored_).has_will(); }
   /// Returns true if nothing is left to write.
   bool idle() const { return !is_busy() && due_at_ == TimePoint::max(); }
 

@@ -14,33 +14,40 @@ constexpr Duration kRetryInterval = std::chrono::seconds(1);
 
 }  // namespace
 
-Will::Will(const Publish& message, const std::string& exchange)
-    : topic(message.topic),
-      payload(message.payload),
-      delay_seconds(message.properties.number_or(PropertyId::kWillDelay, 0)),
-      qos(message.qos),
-      retain(message.retain) {
-  v1::MessageHeader parsed;
-  parsed.set_exchange(exchange);
-  fill_header(message, 0, parsed);
-  header = parsed.SerializeAsString();
-}
-
-std::uint64_t Will::memory_bytes() const {
-  constexpr std::uint64_t kBookkeepingBytes = 768;
-  return kBookkeepingBytes + topic.size() + header.size() + payload.size();
+bool Wills::reserve(const std::string& vhost, const Will& will) {
+  if (bytes_ + will.memory_bytes() > services_.shares.will_bytes()) return false;
+  bytes_ += will.memory_bytes();
+  bytes_by_vhost_[vhost] += will.memory_bytes();
+  return true;
 }
 
 void Wills::add(const Client& client, Will will) {
-  if (bytes_ + will.memory_bytes() > services_.shares.will_bytes())
+  if (!reserve(client.vhost, will))
     return report_failure(client, "too many wills are waiting; raise the router's memory_limit");
-  bytes_ += will.memory_bytes();
-  bytes_by_vhost_[client.vhost] += will.memory_bytes();
   will.delay_seconds =
       may_wait(client.vhost) ? std::min(will.delay_seconds, client.session_expiry_seconds) : 0;
   const TimePoint due_at = services_.time.now + std::chrono::seconds(will.delay_seconds);
   if (will.delay_seconds == 0) return make_due({client, std::move(will), due_at});
   wait({client, std::move(will), due_at});
+}
+
+Step Wills::adopt(const std::string& vhost, const v1::DelayedWill& saved) {
+  auto loaded = load_will(vhost, saved);
+  if (!loaded) return Step::kDone;
+  const Key key = key_of(loaded->first);
+  for (auto known = cancellable_.lower_bound({key, 0});
+       known != cancellable_.end() && known->first == key; ++known) {
+    const auto waiting = waiting_.find(known->second);
+    if (waiting != waiting_.end() && waiting->second.client.fence->epoch() == saved.epoch())
+      return Step::kDone;
+  }
+  if ((bytes_by_vhost_.contains(vhost) && !may_wait(vhost)) || !reserve(vhost, loaded->second))
+    return Step::kRetryLater;
+  const std::int64_t now_ms = services_.time.wall_ms;
+  const std::int64_t latest_ms = now_ms + std::int64_t{saved.session_expiry_seconds()} * 1000;
+  const std::chrono::milliseconds left(std::clamp(saved.due_ms(), now_ms, latest_ms) - now_ms);
+  wait({std::move(loaded->first), std::move(loaded->second), services_.time.now + left});
+  return Step::kDone;
 }
 
 bool Wills::may_wait(const std::string& vhost) const {
@@ -132,12 +139,14 @@ void Wills::on_vhost_closed() {
 }
 
 void Wills::on_tick() {
-  // No other router knows these wills, so a router that stops cannot wait for their delays.
+  // A router that stops cannot wait for delays. It leaves the stored wills to the next router.
   const bool stopping = !services_.core.check_accepting();
   const TimePoint now = services_.time.now;
   while (!timers_.empty() && (stopping || timers_.begin()->first <= now)) {
     Pending pending = take_waiting(timers_.begin()->second);
-    if (!pending.failure) {
+    if (stopping && pending.will.storage != Will::Storage::kMemory) {
+      release(pending);
+    } else if (!pending.failure) {
       make_due(std::move(pending));
     } else if (is_outdated(pending)) {
       report_failure(pending.client, "a newer message was retained on its topic before the retry");
@@ -156,7 +165,7 @@ bool Wills::end_iteration() {
   for (const std::uint64_t number : std::exchange(woken_, {})) {
     const auto found = running_.find(number);
     if (found == running_.end()) continue;
-    const std::optional<Outcome> outcome = found->second.publisher->poll();
+    const std::optional<Outcome> outcome = found->second.attempt->poll();
     if (!outcome) continue;
     Pending pending = take_running(number);
     // The client has reconnected during the wait, at a router that could not announce it.
@@ -175,11 +184,6 @@ void Wills::start(Pending pending) {
   const std::uint64_t number = ++last_number_;
   const std::int64_t now_ms = services_.time.wall_ms;
   const Will& will = pending.will;
-  const Principal& user = pending.client.principal;
-  if (user.name.empty() && services_.catalog.state().users().count() > 0) {
-    return finish(std::move(pending), {Reason::kNotAuthorized,
-                                       "the client did not log in, but the cluster now has users"});
-  }
   DetachedPublisher::Job job{pending.client,
                              producer_id(*pending.client.fence, FencedProducer::kWill)};
   v1::MessageHeader& header = job.header;
@@ -205,9 +209,9 @@ void Wills::start(Pending pending) {
       pending.client_messages = topic.client_messages;
     }
   }
-  auto publisher = std::make_unique<DetachedPublisher>(
-      services_, std::move(job), [this, number] { woken_.push_back(number); });
-  running_.emplace(number, Running{std::move(pending), std::move(publisher)});
+  auto attempt = std::make_unique<WillAttempt>(services_, std::move(job), will.storage,
+                                               [this, number] { woken_.push_back(number); });
+  running_.emplace(number, Running{std::move(pending), std::move(attempt)});
 }
 
 void Wills::finish(Pending pending, Outcome outcome) {

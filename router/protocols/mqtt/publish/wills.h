@@ -11,28 +11,13 @@
 #include <utility>
 #include <vector>
 
-#include "router/protocols/mqtt/publish/detached_publisher.h"
+#include "router/protocols/mqtt/publish/will_attempt.h"
 
 namespace segue::router::mqtt {
 
-/// The message that is published if a connection ends without a normal DISCONNECT.
-struct Will {
-  Will(const Publish& message, const std::string& exchange);
-
-  /// Returns the approximate memory that the will takes until it is published.
-  std::uint64_t memory_bytes() const;
-
-  std::string topic;
-  std::string header;  // a serialized MessageHeader whose expires_ms counts from 0
-  std::string payload;
-  std::uint32_t delay_seconds;
-  std::uint8_t qos;
-  bool retain;
-};
-
 /// Publishes the wills of the connections that have ended, each after its delay and with the rights
 /// that its user has at that time. An expired token still authorizes the will, because its expiry
-/// may have ended the connection. Wills are kept only in memory.
+/// may have ended the connection. A delayed will is also in its session's record; see WillSearch.
 ///
 /// If a will fails for lack of space or because a node is unavailable, it is retried under the same
 /// producer id, for as long as the shards can detect a duplicate. A retained will is not retried
@@ -45,6 +30,9 @@ class Wills {
       : services_(services), on_finished_(std::move(on_finished)) {}
 
   void add(const Client& client, Will will);
+  /// Adds a will from a session's record, unless it is already waiting. Returns kRetryLater if
+  /// there is no memory for it.
+  Step adopt(const std::string& vhost, const v1::DelayedWill& saved);
   /// Cancels the delayed will of a session that is resumed, or publishes it if the session has
   /// ended. Cancels a will that is being retried in either case.
   void on_claim(const v1::ClientIdClaim& claim);
@@ -73,10 +61,12 @@ class Wills {
   };
   struct Running {
     Pending pending;
-    std::unique_ptr<DetachedPublisher> publisher;
+    std::unique_ptr<WillAttempt> attempt;
   };
 
   static Key key_of(const Client& client) { return {client.vhost, client.id}; }
+  /// Counts the will's memory. Returns false if the router has none left for wills.
+  bool reserve(const std::string& vhost, const Will& will);
   /// Returns true if the virtual host is within its share of the memory for wills. Otherwise its
   /// wills get neither a delay nor a retry.
   bool may_wait(const std::string& vhost) const;

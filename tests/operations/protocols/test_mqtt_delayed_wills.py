@@ -1,0 +1,109 @@
+"""A will that waits for its delay outlives its router."""
+
+import signal
+
+import pytest
+
+from cluster import eventually, running_cluster
+from cluster_helpers import heal
+from identity_provider import Provider
+from mqtt_client import Will
+from mqtt_routers import connect, connection_count, keep, name, resume, retained  # noqa: F401 (name is a fixture)
+
+pytestmark = [pytest.mark.slow, pytest.mark.separate_processes]
+
+
+@pytest.fixture(scope="module")
+def two_routers():
+    with running_cluster(routers=2, mqtt=True, settings={"shards": 4, "timeouts": {"reconnect_max": "200ms"}}) as made:
+        yield made
+
+
+@pytest.fixture
+def broker(two_routers):
+    heal(two_routers)
+    return two_routers
+
+
+def vanish(cluster, delays, **login):
+    """Lets devices at r1 disappear. `delays` has their will delays by client id, which is also the will's topic."""
+    devices = [keep(cluster, client_id, will=Will(client_id, "offline", 1, True, will_delay=delay), **login)
+               for client_id, delay in delays.items()]
+    for device in devices:
+        device.abort()
+    eventually(lambda: connection_count(cluster, "r1") == 0)
+
+
+def stored_records(cluster, vhost="%2F"):
+    return cluster.get(f"queues/{vhost}/amq.mqtt.sessions")["messages"]
+
+
+@pytest.mark.parametrize("how, returns", [(signal.SIGKILL, False), (signal.SIGKILL, True), (signal.SIGTERM, True)])
+def test_another_router_publishes_the_will_once(broker, name, how, returns):
+    with connect(broker, router="r2") as watcher:
+        watcher.subscribe(f"{name}/+", qos=1)
+        vanish(broker, {f"{name}/first": 2, f"{name}/back": 3, f"{name}/last": 4})
+        broker.stop("r1", how)
+        if returns:
+            broker.start("r1")
+        resume(broker, f"{name}/back", "r2").disconnect()
+        assert [one.topic for one in watcher.messages(2)] == [f"{name}/first", f"{name}/last"]
+        heal(broker)
+        eventually(lambda: stored_records(broker) == 0)
+        assert watcher.drain() == []
+        assert retained(broker, f"{name}/+") == {f"{name}/first": "offline", f"{name}/last": "offline"}
+
+
+def test_a_resumed_session_cancels_the_will_for_good(broker, name):
+    vanish(broker, {f"{name}/back": 600})
+    assert stored_records(broker) == 1
+    broker.kill("r1")
+    resume(broker, f"{name}/back", "r2").disconnect()
+    heal(broker)
+    eventually(lambda: stored_records(broker) == 0)
+    assert retained(broker, f"{name}/+") == {}
+
+
+def test_a_new_session_makes_the_will_due(broker, name):
+    vanish(broker, {f"{name}/new": 600})
+    with connect(broker, f"{name}/new", "r2"):
+        assert retained(broker, f"{name}/+") == {f"{name}/new": "offline"}
+    eventually(lambda: stored_records(broker) == 0)
+
+
+def test_wills_survive_a_crash_of_everything_but_not_their_virtual_host(broker, name):
+    broker.api("PUT", f"vhosts/{name}", {})
+    tenant = {"user": f"{name}:anyone", "password": "any"}
+    vanish(broker, {f"{name}/tenant": 3}, **tenant)
+    vanish(broker, {f"{name}/default": 4})
+    for process in list(broker.processes):
+        broker.kill(process)
+    broker.start_all()
+    broker.api("DELETE", f"vhosts/{name}")
+    eventually(lambda: name not in str(broker.get("vhosts")))
+    broker.api("PUT", f"vhosts/{name}", {})
+    eventually(lambda: retained(broker, f"{name}/+") == {f"{name}/default": "offline"})
+    assert retained(broker, "#", **tenant) == {}
+
+
+def test_an_adopted_will_has_only_the_rights_of_its_user_or_token(make_cluster):
+    with Provider() as provider:
+        oauth = {"resource_server_id": "segue", "issuer": provider.issuer}
+        cluster = make_cluster(nodes=1, mqtt=True, settings={"oauth": oauth})
+        administrator = {"user": "root", "password": provider.token("segue.tag:administrator segue.read:*/*/* "
+                                                                    "segue.write:*/*/* segue.configure:*/*")}
+        cluster.login = tuple(administrator.values())
+        cluster.api("PUT", "users/admin", {"password": "admin", "tags": "administrator"})
+        rights = {"configure": ".*", "write": ".*", "read": ".*"}
+        for user in "ann", "bob":
+            cluster.api("PUT", f"users/{user}", {"password": user, "tags": ""})
+            cluster.api("PUT", f"permissions/%2F/{user}", rights)
+            vanish(cluster, {user: 3}, user=user, password=user)
+        token = provider.token("segue.configure:*/* segue.read:*/* segue.write:*/amq.topic/allowed")
+        vanish(cluster, {"forbidden": 3, "allowed": 4}, user="any", password=token)
+        cluster.kill("r1")
+        cluster.start("r1")
+        cluster.api("DELETE", "users/bob")
+        eventually(lambda: stored_records(cluster) == 0)
+        assert set(retained(cluster, "#", **administrator)) == {"ann", "allowed"}
+        provider.shutdown()
