@@ -21,8 +21,8 @@ export ETCD_LOGGER=zap ETCD_LOG_LEVEL="${ETCD_LOG_LEVEL:-error}"
 peer_url=$(echo "$ETCD_INITIAL_CLUSTER" | tr , '\n' | sed -n "s/^$ETCD_NAME=//p")
 export ETCD_INITIAL_ADVERTISE_PEER_URLS="$peer_url" ETCD_ADVERTISE_CLIENT_URLS="${peer_url%:*}:2379"
 
-# A member without data is either new, or has lost its volume and must rejoin under a new identity. If it has not reached
-# the others to find out, the file `unconfirmed` makes the next start ask them again.
+# A member without data is either new, or has lost its volume and must rejoin under a new identity. Until it has been
+# healthy, the file `unconfirmed` makes each start ask the others.
 unconfirmed=/var/lib/etcd/unconfirmed settings=/var/lib/etcd/join.env
 [ -d $ETCD_DATA_DIR/member/wal ] || { rm -rf $ETCD_DATA_DIR; touch $unconfirmed; }
 if [ -e $unconfirmed ]; then

@@ -117,9 +117,13 @@ class ClusterJoinEtcd final : public Command {
     if (!members.contains(name))
       return fail(console, "ETCD_INITIAL_CLUSTER does not list the member in ETCD_NAME",
                   kExitUsage);
-    const Result<std::string> settings = join_etcd(
-        console, name, members, others, may_exist(variable("ETCD_DATA_DIR") + "/member/wal"));
-    if (!settings) return kExitInterrupted;
+    std::string host = host_of(variable("ETCD_LISTEN_PEER_URLS"));
+    if (host.empty() || host == "0.0.0.0") host = "::";  // etcd then listens on both families
+    const Result<std::string> settings =
+        join_etcd(console, name, members, others, make_address("", host, port_of(members[name])),
+                  may_exist(variable("ETCD_DATA_DIR") + "/member/wal"));
+    if (settings.status().code() == Code::kConnectionForced) return kExitInterrupted;
+    if (!settings) return fail(console, settings.status().message(), kExitRefused);
     return console.write(*settings) ? kExitOk : output_failed(console);
   }
 };
@@ -173,11 +177,12 @@ std::vector<CommandEntry> setup_commands() {
        "Example:\n"
        "  sudo segue cluster install mq1.bundle\n",
        make_command<ClusterInstall>},
-      {"cluster join-etcd", "prepare an empty etcd member in a container",
-       "The container image runs this command before it starts an etcd member that has no data. It "
-       "reads etcd's environment variables. If the member has run before, the command waits for a "
-       "quorum, has the member accepted under a new identity, and prints the variables for "
-       "joining. For a new etcd, it prints nothing.\n\n"
+      {"cluster join-etcd", "prepare the start of an empty etcd member",
+       "The container image and the service segue-etcd run this command before they start an etcd "
+       "member that has no data. It reads etcd's environment variables. If the member has run "
+       "before, the command waits for a quorum, has the member accepted under a new identity, and "
+       "prints the variables for joining. For a new etcd, it waits until every other member "
+       "reports that it is empty too, or one is forming that etcd, and prints nothing.\n\n"
        "Example:\n"
        "  segue cluster join-etcd\n",
        make_command<ClusterJoinEtcd>}};

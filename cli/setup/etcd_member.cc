@@ -7,13 +7,16 @@
 #include <algorithm>
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <utility>
 
 #include "cli/setup/machine.h"
 #include "cli/setup/setup_files.h"
 #include "common/base/clock.h"
 #include "common/base/utf8.h"
+#include "common/http_server/server.h"
 #include "common/json/reader/json_input.h"
 #include "common/json/writer/json_output.h"
+#include "common/tcp_server/certificate.h"
 
 namespace segue::cli {
 
@@ -23,10 +26,12 @@ constexpr int kEtcdRetryMs = 500;
 constexpr std::chrono::seconds kEtcdStartTime{15};
 // etcd refuses a new member until the others have been connected for 5 seconds.
 constexpr std::chrono::seconds kEtcdChangeTime{30};
-// Gives the other members time to answer, if all containers start together.
-constexpr std::chrono::seconds kEtcdFoundingDelay{10};
 // A member that has just restarted looks like a new one until it has replayed its log.
 constexpr std::chrono::seconds kEtcdReplayTime{2};
+// The HTTP status of a member that waits without data. etcd never sends it, and takes it for a
+// temporary failure of its peer.
+constexpr int kEtcdEmptyStatus = 425;
+constexpr std::size_t kEtcdHandshakeBytes = 4 << 20;
 
 struct EtcdMember {
   std::string id;
@@ -83,7 +88,7 @@ class EtcdMembership {
          console_.wait_readable(-1, kEtcdRetryMs)) {
       const std::vector<EtcdMember> members = list();
       if (members.empty()) continue;
-      if (options_.retired) SEGUE_RETURN_IF_ERROR(check_known(members));
+      SEGUE_RETURN_IF_ERROR(check_known(members));
       std::vector<EtcdMember> obsolete = members;
       std::erase_if(obsolete, [&](const EtcdMember& member) {
         if (member.peer_url == own_url) return !is_used && !member.has_started;
@@ -131,11 +136,12 @@ class EtcdMembership {
     return removed;
   }
 
-  /// Keeps an old bundle from displacing a machine that has been added since.
+  /// Keeps an old bundle from displacing a machine that has been added since, or from bringing
+  /// back one that was removed.
   Status check_known(const std::vector<EtcdMember>& members) const {
     for (const EtcdMember& member : members) {
       if (member.name.empty() || options_.wanted.contains(member.name) ||
-          options_.retired->contains(member.name))
+          (options_.retired && options_.retired->contains(member.name)))
         continue;
       return {Code::kPreconditionFailed,
               fmt::format("this bundle is outdated, because it lacks the etcd member at {}; copy "
@@ -163,7 +169,8 @@ class EtcdMembership {
 
 /// What the other members know of a member that has no data.
 enum class Listing {
-  kNoAnswer,
+  kNoAnswer,  // some are silent, and the rest are empty
+  kAllEmpty,
   kAsFounder,  // they are forming a new etcd, and this member has yet to start
   kAsLost,     // it has run before, or has already been removed or added again
 };
@@ -171,10 +178,12 @@ enum class Listing {
 /// Asks on the peer ports, which answer even while their members lack a quorum.
 Listing find_listing(const EtcdMembership::Options& options) {
   Listing listing = Listing::kNoAnswer;
+  std::size_t empty = 1;  // this member
   const std::string& own_url = options.wanted.at(options.name);
   for (const auto& [name, url] : options.wanted) {
     if (url == own_url) continue;
     const HttpResponse response = HttpClient().send(url + "/members", etcd_request(options.etcd));
+    if (response.status == kEtcdEmptyStatus) ++empty;
     const Result<JsonValue> members = parse_json(response.body);
     if (response.status != 200 || !members || !members->is_array()) continue;
     // While a member reads its log, its list is still incomplete.
@@ -189,7 +198,21 @@ Listing find_listing(const EtcdMembership::Options& options) {
       return Listing::kAsLost;
     }
   }
-  return listing;
+  return empty == options.wanted.size() ? Listing::kAllEmpty : listing;
+}
+
+/// Answers find_listing() of the other members on `address`, until `server` is destroyed.
+Status report_empty_member(tcp::Server& server, const std::string& address,
+                           const EtcdConfig& etcd) {
+  TlsConfig tls;
+  tls.certificate_file = etcd.certificate_file;
+  tls.key_file = etcd.key_file;
+  SEGUE_ASSIGN_OR_RETURN(certificate, tcp::load_certificate(tls));
+  server.set_certificate(std::move(certificate), kEtcdHandshakeBytes);
+  const auto answer = [](const http::Request& /*request*/, const http::Respond& respond) {
+    respond({kEtcdEmptyStatus, "this etcd member has no data\n", "text/plain"});
+  };
+  return http::listen(server, address, {}, answer, tcp::Transport::kTls).status();
 }
 
 std::string join_settings(const std::string& initial_cluster) {
@@ -197,19 +220,22 @@ std::string join_settings(const std::string& initial_cluster) {
                      initial_cluster);
 }
 
-/// Deletes the member's data, and makes its next start join the running members.
-Status prepare_to_join(const std::string& initial_cluster, const ServiceUser& user) {
+/// Deletes the member's data, and starts it with the additional `settings`.
+Status start_empty_member(const std::string& settings, const ServiceUser& user) {
   const std::string directory = kEtcdDirectory;
   std::error_code error;
   std::filesystem::create_directory(directory, error);
   if (!error && ::chown(kEtcdDirectory, user.uid, user.gid) != 0)
     error.assign(errno, std::generic_category());
-  const AsServiceUser owner(user);
-  if (!error) std::filesystem::remove_all(directory + "/data", error);
-  if (error)
-    return {Code::kIoError, fmt::format("cannot empty {}: {}", directory, error.message())};
-  // This file is beside the data, so that emptying the directory on all machines forms a new etcd.
-  return replace_file(directory + "/join.env", join_settings(initial_cluster));
+  {
+    const AsServiceUser owner(user);
+    if (!error) std::filesystem::remove_all(directory + "/data", error);
+    if (error)
+      return {Code::kIoError, fmt::format("cannot empty {}: {}", directory, error.message())};
+    // The service deletes this file as it starts, so the settings cannot apply after a later loss.
+    SEGUE_RETURN_IF_ERROR(replace_file(directory + "/join.env", settings));
+  }
+  return systemctl({"start", "segue-etcd"});
 }
 
 }  // namespace
@@ -277,7 +303,10 @@ HttpOptions etcd_request(const EtcdConfig& etcd) {
 
 Status start_etcd_member(Console& console, const ClusterConfig& config, const Bundle& bundle,
                          const ServiceUser& user, bool may_found) {
-  const bool has_data = may_exist(kEtcdDirectory + std::string("/data/member/wal"));
+  const std::string wal = kEtcdDirectory + std::string("/data/member/wal");
+  // A service without data may be waiting in join_etcd(), and must not join at the same time.
+  if (!may_exist(wal)) SEGUE_RETURN_IF_ERROR(systemctl({"stop", "segue-etcd"}));
+  const bool has_data = may_exist(wal);
   if (has_data) SEGUE_RETURN_IF_ERROR(systemctl({"start", "segue-etcd"}));
   EtcdConfig others = config.replication.etcd;
   std::erase_if(others.endpoints, [&](const auto& url) { return host_of(url) == bundle.host; });
@@ -297,7 +326,7 @@ Status start_etcd_member(Console& console, const ClusterConfig& config, const Bu
         "If the cluster has run before, start its other machines, open the ports {} and {}\n"
         "between them, and repeat this command before you install another machine.\n",
         kEtcdClientPort, kEtcdPeerPort));
-    return systemctl({"start", "segue-etcd"});
+    return has_data ? Status() : start_empty_member("ETCD_INITIAL_CLUSTER_STATE=new\n", user);
   }
   for (const TimePoint deadline = SystemClock().now() + kEtcdStartTime;
        has_data && SystemClock().now() < deadline; console.wait_readable(-1, kEtcdRetryMs)) {
@@ -315,17 +344,21 @@ Status start_etcd_member(Console& console, const ClusterConfig& config, const Bu
   if (!members) return members.status();
   SEGUE_RETURN_IF_ERROR(systemctl({"stop", "segue-etcd"}));
   if (has_data) console.write("Deleting this machine's etcd data, which etcd no longer accepts.\n");
-  SEGUE_RETURN_IF_ERROR(prepare_to_join(membership.initial_cluster(*members), user));
-  return systemctl({"start", "segue-etcd"});
+  return start_empty_member(join_settings(membership.initial_cluster(*members)), user);
 }
 
 Result<std::string> join_etcd(Console& console, const std::string& name,
                               const std::map<std::string, std::string>& members,
-                              const EtcdConfig& others, bool has_data) {
+                              const EtcdConfig& others, const std::string& peer_listen,
+                              bool has_data) {
   const EtcdMembership::Options options{others, name, members};
   EtcdMembership membership(console, options);
-  bool has_run = false;
-  const TimePoint founding_time = SystemClock().now() + kEtcdFoundingDelay;
+  tcp::Server server;
+  if (!has_data) SEGUE_RETURN_IF_ERROR(report_empty_member(server, peer_listen, others));
+  std::string last_note;
+  const auto note = [&](const std::string& text) {
+    if (std::exchange(last_note, text) != text) console.note(text);
+  };
   TimePoint founder_since = TimePoint::max();
   for (; !console.stop_requested(); console.wait_readable(-1, kEtcdRetryMs)) {
     const Listing listing = find_listing(options);
@@ -333,14 +366,19 @@ Result<std::string> join_etcd(Console& console, const std::string& name,
     founder_since =
         listing == Listing::kAsFounder ? std::min(founder_since, now) : TimePoint::max();
     const bool is_founder = founder_since <= now - kEtcdReplayTime;
-    if (is_founder || (has_data && listing == Listing::kNoAnswer)) return std::string();
-    has_run |= listing == Listing::kAsLost;
-    if (!has_run && now >= founding_time) return std::string();
+    if (is_founder || listing == Listing::kAllEmpty) return std::string();
+    if (listing == Listing::kNoAnswer) {
+      if (has_data) return std::string();
+      note(
+          "segue: this etcd member has no data, and waits until all other members answer, because "
+          "a silent one may have data. Start them, or see "
+          "docs/how-to/respond-to-failures.md#etcd-is-down");
+    }
     if (listing != Listing::kAsLost) continue;
     const Result<std::vector<EtcdMember>> joined = membership.make_place(/*is_used=*/false);
     if (joined) return join_settings(membership.initial_cluster(*joined));
     if (has_data) return std::string();  // the quorum may need this member
-    console.note(fmt::format(
+    note(fmt::format(
         "segue: this etcd member has lost its data, and waits for a quorum to rejoin: {}. If most "
         "members have lost theirs, see docs/how-to/respond-to-failures.md#etcd-is-down",
         joined.status().message()));

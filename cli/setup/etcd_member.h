@@ -20,7 +20,7 @@ inline constexpr const char* kEtcdDirectory = "/var/lib/segue-etcd";
 std::map<std::string, std::string> etcd_members(const ClusterConfig& config);
 
 /// Returns the EnvironmentFile of the member on the machine of `node`. With these settings, a
-/// member without data helps to form a new etcd.
+/// member without data runs join_etcd(), unless start_etcd_member() has prepared its start.
 std::string etcd_settings(const ClusterConfig& config, const NodeConfig& node);
 
 /// Returns the options for a request to `etcd` with the nodes' certificate.
@@ -37,12 +37,16 @@ Status start_etcd_member(Console& console, const ClusterConfig& config, const Bu
 /// Prepares the start of the member `name`, which has never been healthy. `members` has the peer
 /// URL of each, and `others` the client URLs of the rest. If the member has run before, waits for
 /// their quorum, and has them accept it under a new identity. If it `has_data` from an earlier
-/// attempt, it does not wait for long.
+/// attempt, it does not wait for long. Otherwise it reports on `peer_listen`, which is host:port,
+/// that it is empty.
 ///
 /// Returns the environment variables for joining them as shell assignments, or an empty string if
-/// the member must help to form a new etcd. Fails only if it is interrupted.
+/// the member must help to form a new etcd. That requires that all others are empty too, or that
+/// one is already forming it, because a silent member may have the only data. Returns
+/// CONNECTION_FORCED if it is interrupted, and another error if it cannot listen.
 Result<std::string> join_etcd(Console& console, const std::string& name,
                               const std::map<std::string, std::string>& members,
-                              const EtcdConfig& others, bool has_data);
+                              const EtcdConfig& others, const std::string& peer_listen,
+                              bool has_data);
 
 }  // namespace segue::cli

@@ -313,6 +313,15 @@ part_disaster() {
   prepare mq1 mq2
   follow 'Replace two machines' 1
   quietly on desk 'segue consume orders --count 1000 --ack | cmp - <(seq 1000)'
+
+  say "starting two machines without their data while the third is down"
+  for host in mq1 mq2 mq3; do quietly on $host 'sudo systemctl stop segue.target'; done
+  for host in mq1 mq2; do
+    quietly on $host 'sudo find /var/lib/segue /var/lib/segue-etcd -mindepth 1 -delete
+      sudo systemctl start segue.target'
+  done
+  for host in mq1 mq2; do eventually on $host 'sudo journalctl -u segue-etcd | grep "waits until all other members"'; done
+  for host in mq1 mq2; do quietly on $host 'sudo test ! -e /var/lib/segue-etcd/data'; done
 }
 
 scripts/deps.sh --quiet package

@@ -1,10 +1,14 @@
-"""An etcd of three members, which run the container image's script with loopback addresses and free ports."""
+"""An etcd of three members, which run the container image's script or the package's service.
+
+They use loopback addresses and free ports.
+"""
 
 import http.server
 import itertools
 import json
 import os
 import random
+import re
 import select
 import shutil
 import signal
@@ -25,9 +29,20 @@ pytestmark = pytest.mark.slow
 NAMES = ("e1", "e2", "e3")
 
 
+def image_script():
+    return (SOURCE / "deploy/start-etcd.sh").read_text()
+
+
+def service_script():
+    """Returns the command of segue-etcd.service, after the image's settings, which stand in for etcd.env."""
+    unit = (SOURCE / "deploy/debian/segue-etcd.service.in").read_text().replace("\\\n", " ").replace("$$", "$")
+    settings = re.sub(r"_FILE=", "_FILE=/etc/segue/etcd/", image_script().split("# A member without data")[0])
+    return f"{settings}cd /var/lib/etcd\nexec {re.search('^ExecStart=(.*)', unit, re.MULTILINE)[1]}"
+
+
 class Members:
-    def __init__(self, directory):
-        self.directory, self.processes = directory, {}
+    def __init__(self, directory, script=image_script):
+        self.directory, self.script, self.processes = directory, script(), {}
         network = "127." + ".".join(str(random.SystemRandom().randint(1, 254)) for _ in range(2))
         self.hosts = {name: f"{network}.{name[1]}" for name in NAMES}
         self.ports = {default: reserve_port(f"{network}.1") for default in (2379, 2380, 2381)}
@@ -39,16 +54,16 @@ class Members:
     def url(self, name, port=2379):
         return f"https://{self.hosts[name]}:{self.ports[port]}"
 
-    def start(self, *names):
+    def start(self, *names, programs=BIN):
         for name in names:
             (self.directory / name).mkdir(exist_ok=True)
-            script = (SOURCE / "deploy/start-etcd.sh").read_text()
+            script = self.script
             for default, port in self.ports.items():
                 script = script.replace(f":{default}", f":{port}")
             for old, new in {"0.0.0.0": self.hosts[name], "/etc/segue/etcd": self.directory / "tls",
                              "/var/lib/etcd": self.directory / name}.items():
                 script = script.replace(old, str(new))
-            variables = {"ETCD_NAME": name, "PATH": f"{BIN}:{os.environ['PATH']}",
+            variables = {"ETCD_NAME": name, "PATH": f"{programs}:{os.environ['PATH']}",
                          "ETCD_INITIAL_CLUSTER": ",".join(f"{one}={self.url(one, 2380)}" for one in NAMES)}
             with open(self.directory / f"{name}.log", "w") as log:
                 self.processes[name] = subprocess.Popen(["sh", "-c", script], env=variables, stderr=log,
@@ -72,8 +87,14 @@ class Members:
                                 capture_output=True, text=True, timeout=TIMEOUT, env={"PATH": os.environ["PATH"]})
         return result.stdout if result.returncode == 0 else None
 
-    def wait_for_value(self, value):
-        for name in NAMES:
+    def wait_without_data(self, reason, *names):
+        for name in names:
+            data = self.directory / name / "data"
+            eventually(lambda: data.exists() or reason in (self.directory / f"{name}.log").read_text())
+            assert not data.exists()
+
+    def wait_for_value(self, value, names=NAMES):
+        for name in names:
             eventually(lambda: self.etcdctl(name, "get", "--print-value-only", "key") == value)
 
 
@@ -99,14 +120,49 @@ def test_a_member_without_data_rejoins_and_never_founds_a_second_etcd(members):
     members.kill("e1", "e2")
     members.wipe("e3")
     members.start("e1", "e3")
-    eventually(lambda: "waits for a quorum" in (members.directory / "e3.log").read_text())
-    assert not (members.directory / "e3/data").exists()
+    members.wait_without_data("waits for a quorum", "e3")
     members.start("e2")
     members.wait_for_value("kept\n")
 
     members.wipe(*NAMES)
     members.start(*NAMES)
     members.wait_for_value("")
+
+
+@pytest.mark.parametrize("script", [image_script, service_script])
+def test_two_empty_members_found_no_etcd_while_the_third_is_silent(tmp_path, script):
+    members = Members(tmp_path, script)
+    try:
+        members.start("e1", "e2")
+        members.wait_without_data("waits until all other members answer", "e1", "e2")
+        # Each attempt that reaches the third member also shows that the other one is empty.
+        with socket.create_server((members.hosts["e3"], members.ports[2380])) as silent:
+            silent.settimeout(TIMEOUT)
+            for _ in range(8):
+                silent.accept()[0].close()
+        assert not list(tmp_path.glob("*/data"))
+        members.start("e3")
+        members.wait_for_value("")
+    finally:
+        members.kill(*list(members.processes))
+
+
+def test_an_installation_founds_an_etcd_while_a_member_is_silent_but_only_once(tmp_path):
+    members = Members(tmp_path, service_script)
+    try:
+        members.start("e3")
+        members.wait_without_data("waits until all other members answer", "e3")
+        (tmp_path / "e1").mkdir()
+        (tmp_path / "e1/join.env").write_text("ETCD_INITIAL_CLUSTER_STATE=new\n")  # as `segue cluster install` does
+        members.start("e1")
+        members.wait_for_value("", ["e1", "e3"])
+
+        members.kill("e1", "e3")
+        shutil.rmtree(tmp_path / "e1/data")
+        members.start("e1")
+        members.wait_without_data("waits until all other members answer", "e1")
+    finally:
+        members.kill(*list(members.processes))
 
 
 def test_a_member_that_still_replays_its_log_is_not_taken_for_a_new_etcd(tmp_path):
@@ -137,11 +193,12 @@ def test_a_member_that_still_replays_its_log_is_not_taken_for_a_new_etcd(tmp_pat
             peer.shutdown()
 
 
-def test_a_member_that_cannot_reach_the_others_at_first_rejoins_later(members):
+def test_a_member_that_was_mistaken_for_a_new_one_rejoins_later(members):
     members.wipe("e3")
     for name in "e1", "e2":
         pause_process(members.processes[name])
-    members.start("e3")
+    (members.directory / "segue").symlink_to("/bin/true")  # without output, the member helps to form a new etcd
+    members.start("e3", programs=members.directory)
     eventually((members.directory / "e3/data/member/wal").exists)
     for name in "e1", "e2":
         members.processes[name].send_signal(signal.SIGCONT)
