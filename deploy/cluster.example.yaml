@@ -202,9 +202,10 @@ moves:
 
 replication:
   # Number of replicas of each shard, including the leader. More than 1 requires etcd.endpoints, and
-  # at least that many nodes.
-  # Unit: count. From 1 to 7. Default: 1.
-  factor: 1
+  # at least that many nodes. Required to create a cluster whose nodes are on several hosts.
+  # Otherwise it defaults to 1.
+  # Unit: count. From 1 to 7. Default: see above.
+  # factor: 1
   # A shard is served only while it has this many in-sync replicas. Must not exceed factor. Defaults
   # to a majority of factor.
   # Unit: count. From 1 to 7. Default: see above.

@@ -1,4 +1,4 @@
-# A whole cluster on one host:
+# A whole cluster on one host, with one copy of each message (compose.ha.yaml keeps three):
 #   docker compose -f deploy/compose.yaml up --build
 #   docker compose -f deploy/compose.yaml exec r1 segue status
 # Messages live in the named volumes n1-data, n2-data and n3-data, and survive `down` (not `down -v`).

@@ -85,6 +85,7 @@ void check_hard_links(storage::FileSystem& files, const std::string& directory, 
 
 ExitCode failure_of(const Status& status) {
   if (status.code() == Code::kCatalogUnavailable) return kExitUnavailable;
+  if (status.code() == Code::kNotAllowed) return kExitConfig;
   return status.code() == Code::kInvalidConfig ? kExitDataDirectory : kExitStorage;
 }
 
@@ -263,6 +264,7 @@ Status NodeProcessImpl::open_data(const StartupPolicy& policy) {
     const bool leads = config_.catalog_leader == self_.id;
     first_catalog = check_first_start(files_, self_, leads, fetcher, pause);
     if (!first_catalog) return first_catalog.status();
+    if (leads && !first_catalog->has_value()) SEGUE_RETURN_IF_ERROR(check_new_cluster(config_));
   }
   loop_.on_starting("recovering the data directory");
   SEGUE_RETURN_IF_ERROR(node_.start(std::move(first_catalog).value()));

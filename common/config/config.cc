@@ -50,6 +50,7 @@ void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfi
   resolve(replication.etcd.ca_file);
   resolve(replication.etcd.certificate_file);
   resolve(replication.etcd.key_file);
+  replication.is_factor_stated = reader.has("replication.factor");
   if (!reader.has("replication.min_in_sync")) replication.min_in_sync = replication.factor / 2 + 1;
   config.durability.sync = config.durability.interval.count() == 0;
   // Unlike a node, a router cannot move messages to disk, so it does not inherit a tiny limit.

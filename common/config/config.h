@@ -100,6 +100,7 @@ struct EtcdConfig {
 /// Settings for replication and failover. See docs/design/replication.md.
 struct ReplicationConfig {
   std::uint32_t factor = 1;
+  bool is_factor_stated = false;  // in the configuration file
   std::uint32_t min_in_sync = 1;  // defaults to a majority of `factor`
   // How long a leader may be silent before it is replaced. The other timeouts are derived from it.
   std::chrono::milliseconds failure_timeout{1500};

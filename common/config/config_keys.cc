@@ -162,9 +162,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Copy rate of a shard move, unless the command specifies --rate. 0 means no limit.",
      SEGUE_FIELD(moves.bytes_per_second)},
 
-    {"replication.factor", kCount, false, "1", 1, 7, "",
+    {"replication.factor", kCount, false, "", 1, 7, "",
      "Number of replicas of each shard, including the leader. More than 1 requires etcd.endpoints, "
-     "and at least that many nodes.",
+     "and at least that many nodes. Required to create a cluster whose nodes are on several hosts. "
+     "Otherwise it defaults to 1.",
      SEGUE_FIELD(replication.factor)},
     {"replication.min_in_sync", kCount, false, "", 1, 7, "",
      "A shard is served only while it has this many in-sync replicas. Must not exceed factor. "

@@ -27,6 +27,10 @@ nodes:
     listen: "tcp://[::]:7411"
     metrics_listen: "[::]:15692"
 
+# All nodes share one host, and keep one copy of each message. cluster.ha.yaml keeps three.
+replication:
+  factor: 1
+
 http:
   allowed_hosts: [r1]
 

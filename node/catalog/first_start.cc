@@ -2,7 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <set>
+
 #include "common/catalog/membership.h"
+#include "common/config/config_values.h"
 
 namespace segue::node {
 
@@ -54,6 +57,22 @@ Result<std::optional<FetchedCatalog>> check_first_start(storage::FileSystem& fil
     return lost_data_error(node, "the catalog shows that this node owns shards and has run before");
   }
   return leads ? std::optional(std::move(existing).value()) : std::nullopt;
+}
+
+Status check_new_cluster(const ClusterConfig& config) {
+  std::set<std::string> hosts;
+  for (const NodeConfig& node : config.nodes) {
+    if (!is_local_endpoint(node.endpoint))
+      hosts.insert(node.endpoint.substr(0, node.endpoint.rfind(':')));
+  }
+  if (config.replication.is_factor_stated || hosts.size() < 2) return {};
+  return {Code::kNotAllowed,
+          fmt::format(
+              "cannot create a cluster on {} hosts, because the configuration does not set "
+              "replication.factor. Set it to 3 to survive the loss of a disk "
+              "(docs/how-to/replicate.md), or to 1 to keep one copy of each message. If the "
+              "cluster already exists, check this node's volume, and start the other nodes first",
+              hosts.size())};
 }
 
 Status write_start_marker(storage::FileSystem& files, const NodeConfig& node) {

@@ -31,6 +31,9 @@ Result<std::optional<FetchedCatalog>> check_first_start(storage::FileSystem& fil
                                                         const NodeConfig& node, bool leads,
                                                         CatalogFetcher& fetcher,
                                                         const CatalogFetcher::Pause& pause);
+/// Returns NOT_ALLOWED if `config` must not create a new cluster, because its nodes are on several
+/// hosts and it does not state the replication factor. Loopback addresses do not count.
+Status check_new_cluster(const ClusterConfig& config);
 /// Durably creates the marker file, unless it exists.
 Status write_start_marker(storage::FileSystem& files, const NodeConfig& node);
 /// Replaces the marker file with `<data directory>.removed`. That file keeps `segue up` from

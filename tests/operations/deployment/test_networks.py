@@ -16,6 +16,7 @@ import yaml
 
 from amqp_client import Connection
 from cluster import BIN, SOURCE, TIMEOUT, eventually, fetch
+from ports import reserve_port
 
 pytestmark = pytest.mark.slow  # needs root
 
@@ -153,6 +154,44 @@ def test_a_name_with_both_families_reaches_an_ipv4_listener(machine, make_cluste
     eventually(lambda: accepts(V4, 7002))
     machine.run(BIN / "segue", "cluster", "apply", cluster.config_file, SEGUE_ROUTER="both:7000")
     cluster.wait_until_ready()
+
+
+def test_a_cluster_on_several_hosts_is_created_only_with_a_replication_factor(machine, make_cluster):
+    cluster = make_cluster(start=False, nodes=3, encrypted=True, settings={"security": {"insecure": True}})
+    first, second, third = cluster.config["nodes"]
+    for port, (node, host) in enumerate(zip((first, second, third), (V4, "both", V4)), 7000):
+        node |= {"endpoint": f"tcp://{host}:{port}", "listen": f"tcp://0.0.0.0:{port}"}
+    cluster.config["nodes"] = [first, second]
+    cluster.write_config()
+    command = cluster.command
+    cluster.command = lambda name: [*machine.prefix, *command(name)]
+    cluster.start("n1", wait=False)
+    eventually(lambda: cluster.processes["n1"].poll() or accepts(V4, 7000))
+    assert cluster.processes["n1"].poll() == 78
+    cluster.wait_for_log("n1", "does not set replication.factor")
+    assert not cluster.data_dir("n1").exists()
+
+    cluster.config["replication"] = {"factor": 1}
+    cluster.write_config()
+    cluster.start_all()
+    # An existing cluster restarts without the factor, and a node joins it even as the first in the file.
+    del cluster.config["replication"]
+    cluster.write_config()
+    cluster.restart("n1")
+    cluster.config["nodes"].insert(0, third)
+    cluster.write_config()
+    cluster.start("n3", wait=False)
+    eventually(lambda: accepts(V4, 7002))
+    cluster.segue("cluster", "apply", cluster.config_file)
+    cluster.wait_until_ready()
+
+
+def test_loopback_addresses_are_one_host(make_cluster):
+    cluster = make_cluster(start=False)
+    for node, host in zip(cluster.config["nodes"], ("127.0.0.1", "127.0.0.2")):
+        node["endpoint"] = f"tcp://{host}:{reserve_port(host)}"
+    cluster.write_config()
+    cluster.start_all()
 
 
 def test_an_ipv4_peer_keeps_its_plain_address(machine, make_cluster):
