@@ -95,7 +95,7 @@ spec:
   nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: Exists}]}]}}
 END
 }
-for number in {0..14}; do add_volume "data-$number" ReadWriteOnce; done
+for number in {0..21}; do add_volume "data-$number" ReadWriteOnce; done
 add_volume backup ReadWriteMany
 quietly podman exec -i "$machine" kubectl apply -f - <<END
 apiVersion: v1
@@ -112,6 +112,7 @@ image: {repository: ${image%:*}, tag: "${image##*:}"}
 nodes: {backupClaim: backup, resources: {requests: {cpu: 50m}, limits: {memory: 640Mi}}}
 routers: {resources: {requests: {cpu: 50m}}}
 console: {tlsSecret: console}
+replication: {factor: 1}
 # A busy test machine can take longer than the default to replace a pod.
 config: {timeouts: {shard_unavailable_timeout: 5m}}
 END
@@ -151,7 +152,7 @@ for options in console.tlsSecret=,nodes.backupClaim=,networkPolicy.clients=null,
 done
 
 ha=(--values /deploy/helm/segue/values-ha.yaml)
-expect_refusal 'needs etcd' render --set replication.factor=3
+expect_refusal 'needs etcd' render --set replication.factor=3,etcd.replicas=0
 expect_refusal 'exceeds nodes.replicas' render "${ha[@]}" --set nodes.replicas=2
 expect_refusal nodes.zoneLabel render "${ha[@]}" --set 'nodes.zones={a,b,c}'
 expect_refusal 'existing etcd' render "${ha[@]}" --set 'etcd.endpoints={https://etcd:2379}'
@@ -161,7 +162,24 @@ for options in etcd.storage.className=fast \
   quietly kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f /test/rendered.yaml
 done
 
-say "installing the chart"
+say "installing the default release, and deleting the volume of a node"
+# shellcheck disable=SC2086  # several words
+fresh() { podman exec -i "$machine" kubectl --namespace messaging exec -i fresh-node-1 -- segue $login "$@"; }
+quietly helm install fresh "$chart" --values /test/values.yaml --set replication.factor=auto --wait --timeout 10m
+[ -z "$(kubectl get clusterroles --selector app.kubernetes.io/name=segue -o name)" ] || fail "it has a ClusterRole"
+eventually fresh status </dev/null
+expect_output '^3 replicas' fresh status </dev/null
+quietly fresh queue declare orders </dev/null
+seq 100 | quietly fresh publish --queue orders --lines --confirm
+leader=$(fresh queue list </dev/null | grep -o 'fresh-node-.')
+quietly kubectl delete "pvc/data-$leader" "pod/$leader"
+eventually fresh status </dev/null
+fresh consume orders --count 100 --ack --timeout 60s </dev/null | cmp - <(seq 100) || fail "messages were lost"
+expect_refusal etcd.replicas helm upgrade fresh "$chart" --reuse-values --set nodes.replicas=2
+quietly helm uninstall fresh --cascade foreground --wait
+quietly kubectl delete job fresh-setup
+
+say "installing the chart with one copy"
 install_chart() { quietly helm install segue "$chart" --values /test/values.yaml --wait --timeout 10m "$@"; }
 expect_refusal max_sesions helm install segue "$chart" --values /test/values.yaml --set config.limits.max_sesions=1
 expect_output max_sesions kubectl logs job/segue-setup
@@ -208,8 +226,23 @@ eventually segue queue delete mounted
 expect_refusal 'refused' in_machine curl --verbose --max-time 10 \
   "$(kubectl get pods --selector app.kubernetes.io/component=router -o 'jsonpath={.items[0].status.podIP}'):5672"
 
+say "applying the default values with helm template, which must not convert the release"
+# expect_no_conversion [OPTION...]: runs the setup Job before anything else, as Argo CD does.
+expect_no_conversion() {
+  render --set replication.factor=auto --show-only templates/setup.yaml "$@" >"$work/hooks.yaml" 2>/dev/null
+  quietly kubectl delete --ignore-not-found --cascade foreground -f /test/hooks.yaml
+  quietly kubectl apply -f /test/hooks.yaml
+  quietly kubectl wait --for condition=Failed job/segue-setup --timeout 5m
+  expect_output replication.factor=1 kubectl logs job/segue-setup
+  expect_refusal NotFound kubectl get secret segue-etcd
+  quietly kubectl delete --cascade foreground -f /test/hooks.yaml
+}
+expect_no_conversion
+
 say "uninstalling, and installing again with plain AMQP"
 quietly helm uninstall segue --cascade foreground --wait
+expect_no_conversion
+expect_no_conversion --set secret.name=segue
 install_chart --set amqp.plain=true
 expect_same_secret
 eventually segue status

@@ -1,4 +1,5 @@
-# The highly available variant: three replicas of each shard, three etcd members and two routers.
+# Requires three machines for the three replicas of each shard, and spreads them over zones. By default, the chart only
+# prefers different machines. These values also convert a release that keeps one copy.
 # See docs/how-to/run-on-kubernetes.md.
 
 replication:

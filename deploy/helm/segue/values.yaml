@@ -83,14 +83,17 @@ setup:
   podLabels: {}
   podAnnotations: {}
 
-# Replication is on if etcd.replicas or etcd.endpoints is set, and cannot be turned off again.
-# values-ha.yaml turns it on. Further keys, such as min_in_sync, go under config.replication.
+# Replication is on if the release has an etcd, and cannot be turned off again. Further keys, such as min_in_sync, go
+# under config.replication.
 replication:
-  factor: 1
+  # The number of copies of each message. `auto` is 3, or 1 with fewer than three nodes or without the chart's own etcd.
+  # The setup Job asks for a number if `auto` would change an existing release, or keep one copy on several new nodes.
+  factor: auto
 
 etcd:
   # The number of etcd members that the chart runs: 0, 3 or 5. Cannot change once they have started.
-  replicas: 0
+  # `auto` is 3 if there is more than one copy and `endpoints` is empty, and otherwise 0.
+  replicas: auto
   # The URLs of an existing etcd cluster, instead of `replicas`.
   endpoints: []
   # A Secret with ca.crt, tls.crt and tls.key. If empty, a Job generates RELEASE-etcd for the chart's own members.

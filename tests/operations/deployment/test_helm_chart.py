@@ -23,10 +23,18 @@ HA = ("--values", CHART / "values-ha.yaml")
 WORKLOADS = {"nodes": "StatefulSet/segue-node", "routers": "Deployment/segue-router", "etcd": "StatefulSet/segue-etcd"}
 DEFINITIONS = {"queues": [{"name": "orders", "arguments": {"x-max-length-bytes": 10**9}}],
                "users": [{"name": "autoscaler", "password_hash": "", "tags": ["monitoring"]}]}
+ONE_COPY = ("--set", "replication.factor=1")
+# Renders the objects that the chart rendered by default when that was one copy, without a replication section.
+OLD_DEFAULT = ("--set", "etcd.replicas=0")
+EXISTING_ETCD = ("--set", "etcd.endpoints={https://etcd:2379}")
+OWN_KEYS = ("--set", "secret.name=mine")
 
-# Stands in for the API server. It stores each Secret in a file, unless that exists.
+# Stands in for the API server. It stores each Secret in a file, unless that exists. The file `claim` has the status of
+# the first node's volume.
 FAKE_CURL = """#!/usr/bin/python3
 import json, pathlib, sys
+if sys.argv[-1].endswith("/messaging/persistentvolumeclaims/data-segue-node-0"):
+    sys.exit(print((pathlib.Path(__file__).parent.parent / "claim").read_text(), end=""))
 secret = json.load(sys.stdin)
 file = pathlib.Path(__file__).parent.parent / "created" / secret["metadata"]["name"]
 print(409 if file.exists() else 201, end="")
@@ -75,10 +83,14 @@ def configuration(objects):
 
 
 class Setup:
-    """Runs the setup Job's script in a directory that stands in for /etc/segue."""
+    """Runs the setup Job's script in a directory that stands in for /etc/segue.
+
+    `config_map` is the data of the release's ConfigMap, or empty if that does not exist.
+    """
 
     def __init__(self, root):
-        self.root = root
+        self.root, self.config_map = root, {}
+        (root / "claim").write_text("404")
         for name in ("bin", "created"):
             (root / name).mkdir()
         (root / "bin/curl").write_text(FAKE_CURL)
@@ -92,10 +104,42 @@ class Setup:
             (etc / mount["mountPath"].removeprefix("/etc/segue/")).mkdir(parents=True)
         for name, data in objects["Secret/segue-setup"]["data"].items():
             (etc / "config" / name).write_text(base64.b64decode(data).decode().replace("/etc/segue", str(etc)))
+        self._mount_optional_volumes(pod(objects, "Job/segue-setup")["spec"]["volumes"], etc)
         environment = {**os.environ, "PATH": f"{self.root}/bin:{BIN}:{os.environ['PATH']}",
                        **{entry["name"]: entry["value"] for entry in job["env"]}}
         return subprocess.run([word.replace("/etc/segue", str(etc)) for word in job["command"]], env=environment,
                               capture_output=True, text=True, timeout=TIMEOUT)
+
+    def _mount_optional_volumes(self, volumes, etc):
+        for volume in volumes:
+            if volume.get("configMap") == {"name": "segue", "optional": True}:
+                for name, text in self.config_map.items():
+                    (etc / volume["name"] / name).write_text(text)
+            elif (secret := volume.get("secret", {})).get("optional"):
+                for item in secret["items"]:
+                    if item["key"] in self.secrets().get(secret["secretName"], {}):
+                        (etc / volume["name"] / item["path"]).touch()
+
+    def apply(self, objects):
+        """Applies the output of `helm template` as Argo CD does: first the Job, and the rest only if that succeeds."""
+        result = self.run(objects)
+        assert result.returncode == 0, result.stderr
+        self.create(objects)
+
+    def create(self, objects):
+        self.config_map = objects["ConfigMap/segue"]["data"]
+        (self.root / "claim").write_text("200")
+
+    def apply_old_release(self, objects):
+        """Applies a release of a chart that did not require a replication factor."""
+        self.create(objects)
+        self.apply(objects)
+
+    def refusal(self, objects):
+        """Returns the reason of a Job that must fail without creating anything."""
+        before, result = self.secrets(), self.run(objects)
+        assert result.returncode == 78 and self.secrets() == before, result.stderr
+        return result.stderr
 
     def secrets(self):
         return {file.name: json.loads(file.read_text()) for file in (self.root / "created").iterdir()}
@@ -282,7 +326,7 @@ def test_the_check_needs_the_variables_of_the_nodes_but_no_files_of_the_routers(
 
 
 def test_turning_on_replication_adds_a_certificate_and_keeps_the_keys(render, job):
-    assert job.run(render()).returncode == 0
+    job.apply(render(*ONE_COPY))
     first = job.secrets()
     assert {name: set(files) for name, files in first.items()} == {
         "segue": {"admin-password", "cluster.key", "cluster.key.pub", "router.key", "router.key.pub"}}
@@ -299,6 +343,97 @@ def test_turning_on_replication_adds_a_certificate_and_keeps_the_keys(render, jo
 
     assert job.run(objects).returncode == 0
     assert job.secrets() == second
+
+
+def test_a_new_release_has_three_replicas_and_fits_on_one_machine(render, job):
+    objects = render()
+    replication = configuration(objects)["replication"]
+    assert replication["factor"] == len(replication["etcd"]["endpoints"]) == 3
+    assert objects[WORKLOADS["etcd"]]["spec"]["replicas"] == 3
+    assert {"NetworkPolicy/segue-etcd", "PodDisruptionBudget/segue-etcd"} <= set(objects)
+    assert not [name for name in objects if name.startswith("ClusterRole")]
+    for name in WORKLOADS.values():
+        constraints = pod(objects, name)["spec"]["topologySpreadConstraints"]
+        assert [constraint["whenUnsatisfiable"] for constraint in constraints] == ["ScheduleAnyway"]
+    job.apply(objects)
+    assert set(job.secrets()) == {"segue", "segue-etcd"}
+    job.apply(render(nodes={"replicas": 5}))
+    job.config_map = {}  # `helm uninstall`
+    job.apply(objects)
+
+
+@pytest.mark.parametrize("options", [OLD_DEFAULT, EXISTING_ETCD, ("--set", "nodes.replicas=2")], ids=lambda o: o[1])
+def test_one_copy_on_several_nodes_is_a_choice_but_existing_releases_keep_it(render, job, options):
+    objects = render(*options)
+    assert configuration(objects).get("replication", {}).get("factor", 1) == 1 and WORKLOADS["etcd"] not in objects
+    assert "replication.factor=1" in job.refusal(objects)
+    chosen = render(*options, *ONE_COPY)
+    assert configuration(chosen)["replication"]["factor"] == 1 and WORKLOADS["etcd"] not in chosen
+    assert job.run(chosen).returncode == 0
+
+    shutil.rmtree(job.root / "created")
+    (job.root / "created").mkdir()
+    job.apply_old_release(objects)
+    job.apply(objects)
+    job.config_map = {}  # the guide's restore uninstalls the release, and installs it with the same values
+    job.apply(objects)
+
+
+def test_a_single_node_needs_no_replication_factor(render, job):
+    objects = render(nodes={"replicas": 1})
+    assert "replication" not in configuration(objects)
+    job.apply(objects)
+
+
+@pytest.mark.parametrize("old, new", [
+    (OLD_DEFAULT, ()), ((*OLD_DEFAULT, *OWN_KEYS), OWN_KEYS), (("--set", "nodes.replicas=2"), ()),
+    (("--set", "etcd.replicas=3", *ONE_COPY), ("--set", "etcd.replicas=3"))],
+    ids=["default", "own-keys", "third-node", "own-etcd"])
+def test_an_upgrade_converts_a_release_only_if_asked(render, job, old, new):
+    job.apply_old_release(before := render(*old))
+    assert "replication.factor=1 to keep" in job.refusal(render(*new))
+    job.apply(kept := render(*new, *ONE_COPY))
+    assert set(kept) == set(before)
+    assert "replication.factor=3 to change" in job.refusal(render(*new))
+    job.apply(render(*new, "--set", "replication.factor=3"))
+    job.apply(render(*new))
+
+
+@pytest.mark.parametrize("keys", [(), OWN_KEYS], ids=["generated-keys", "own-keys"])
+def test_a_new_release_does_not_convert_the_volumes_of_an_uninstalled_one(render, job, keys):
+    job.apply_old_release(render(*OLD_DEFAULT, *keys))
+    job.config_map = {}
+    assert "replication.factor=1 to keep" in job.refusal(render(*keys))
+    job.apply(render(*keys, *ONE_COPY))
+
+
+def test_a_release_with_its_own_keys_must_be_able_to_look_for_old_volumes(render, job):
+    objects = render(*OWN_KEYS)
+    assert {"apiGroups": [""], "resources": ["persistentvolumeclaims"], "resourceNames": ["data-segue-node-0"],
+            "verbs": ["get"]} in objects["Role/segue-setup"]["rules"]
+    (job.root / "claim").write_text("403")
+    assert "replication.factor" in job.refusal(objects)
+    (job.root / "claim").write_text("404")
+    job.apply(objects)
+
+
+@pytest.mark.parametrize("has_run", [False, True])
+def test_a_job_that_runs_after_the_other_objects_are_applied_converts_nothing(render, job, has_run):
+    if has_run:
+        job.apply_old_release(render(*OLD_DEFAULT))
+    job.create(objects := render())  # `kubectl apply` ignores the hooks' order
+    assert job.run(objects).returncode == (78 if has_run else 0)
+    # Neither etcd nor a changed node starts without this Secret.
+    assert ("segue-etcd" in job.secrets()) != has_run
+
+
+def test_an_upgrade_does_not_drop_the_replicas_by_itself(render, job):
+    job.apply(render())
+    for options in OLD_DEFAULT, ONE_COPY, ("--set", "nodes.replicas=2"):
+        assert "etcd.replicas" in job.refusal(render(*options))
+    assert "replication.factor=3 to keep" in job.refusal(render(*EXISTING_ETCD))
+    job.apply(render(nodes={"replicas": 2}, replication={"factor": 2}))
+    job.apply(render(*ONE_COPY, etcd={"replicas": 3}))
 
 
 def test_the_setup_job_needs_no_role_if_the_secrets_exist(render, job):

@@ -50,10 +50,24 @@ labels:
 {{- toJson $ports }}
 {{- end }}
 
+{{/* The number of copies. Whether `auto` suits an existing release is for the setup Job to decide. */}}
+{{- define "segue.factor" -}}
+{{- $hasOwnEtcd := and (not .Values.etcd.endpoints) (not (empty .Values.etcd.replicas)) }}
+{{- $auto := ternary "3" "1" (and $hasOwnEtcd (ge (int .Values.nodes.replicas) 3)) }}
+{{- toString .Values.replication.factor | replace "auto" $auto }}
+{{- end }}
+
+{{/* The number of the chart's own etcd members, or nothing if it runs none. */}}
+{{- define "segue.etcdReplicas" -}}
+{{- if ne (toString .Values.etcd.replicas) "auto" }}{{ .Values.etcd.replicas | default "" }}
+{{- else if and (not .Values.etcd.endpoints) (ne (include "segue.factor" .) "1") }}3
+{{- end }}
+{{- end }}
+
 {{/* The name of the Secret with etcd's certificate, if any. Running members keep their Secret, because they would
 refuse a member with another certificate. */}}
 {{- define "segue.etcdSecret" -}}
-{{- if or .Values.etcd.tlsSecret (not .Values.etcd.replicas) }}
+{{- if or .Values.etcd.tlsSecret (not (include "segue.etcdReplicas" .)) }}
 {{- .Values.etcd.tlsSecret | default "" }}
 {{- else }}
 {{- $name := print .Release.Name "-etcd" }}
@@ -141,15 +155,18 @@ security:
   client_keys_file: /etc/segue/secrets/{{ . }}
   {{- end }}
 {{- $etcd := .Values.etcd }}
-{{- if or $etcd.replicas $etcd.endpoints }}
+{{- $members := include "segue.etcdReplicas" . }}
+{{- if or $members $etcd.endpoints (ne (toString .Values.replication.factor) "auto") }}
 replication:
-  factor: {{ .Values.replication.factor }}
+  factor: {{ include "segue.factor" . }}
+{{- end }}
+{{- if or $members $etcd.endpoints }}
   etcd:
     endpoints:
       {{- range $etcd.endpoints }}
       - {{ quote . }}
       {{- end }}
-      {{- range until (int $etcd.replicas) }}
+      {{- range until (int $members) }}
       - https://{{ $name }}-etcd-{{ . }}.{{ $name }}-etcd:2379
       {{- end }}
     {{- if include "segue.etcdSecret" . }}

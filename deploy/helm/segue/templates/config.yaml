@@ -4,10 +4,11 @@
 {{- if gt (int .Values.nodes.replicas) (int .Values.shards) }}
 {{- fail "nodes.replicas exceeds shards; each node needs at least one shard" }}
 {{- end }}
-{{- if gt (int .Values.replication.factor) (int .Values.nodes.replicas) }}
+{{- $factor := include "segue.factor" . | int }}
+{{- if gt $factor (int .Values.nodes.replicas) }}
 {{- fail "replication.factor exceeds nodes.replicas; each replica of a shard needs its own node" }}
 {{- end }}
-{{- if and (gt (int .Values.replication.factor) 1) (not (or .Values.etcd.replicas .Values.etcd.endpoints)) }}
+{{- if and (gt $factor 1) (not (or (include "segue.etcdReplicas" .) .Values.etcd.endpoints)) }}
 {{- fail "replication needs etcd; set etcd.replicas or etcd.endpoints" }}
 {{- end }}
 {{- if .Values.nodes.zones }}

@@ -1,4 +1,4 @@
-{{- range list "node" "router" (ternary "" "etcd" (empty .Values.etcd.replicas)) | compact }}
+{{- range list "node" "router" (ternary "" "etcd" (empty (include "segue.etcdReplicas" .))) | compact }}
 {{- $pods := dict "root" $ "role" . }}
 ---
 apiVersion: policy/v1

@@ -1,12 +1,13 @@
 {{- $values := .Values.etcd }}
-{{- if $values.replicas }}
+{{- $replicas := include "segue.etcdReplicas" . }}
+{{- if $replicas }}
 {{- if or $values.endpoints $values.credentialsSecret (not $values.clientCertificate) }}
 {{- fail "etcd.endpoints, credentialsSecret and clientCertificate are for an existing etcd; set etcd.replicas to 0" }}
 {{- end }}
 {{- $etcd := dict "root" . "role" "etcd" "values" $values }}
 {{- $service := print .Release.Name "-etcd" }}
 {{- $members := list }}
-{{- range until (int $values.replicas) }}
+{{- range until (int $replicas) }}
 {{- $members = append $members (printf "%s-%d=https://%s-%d.%s:2380" $service . $service . $service) }}
 {{- end -}}
 apiVersion: v1
@@ -29,7 +30,7 @@ metadata:
   {{- include "segue.metadata" $etcd | nindent 2 }}
 spec:
   serviceName: {{ $service }}
-  replicas: {{ $values.replicas }}
+  replicas: {{ $replicas }}
   podManagementPolicy: Parallel
   minReadySeconds: 10
   {{- with $values.updateStrategy }}

@@ -39,7 +39,7 @@ spec:
       from: {{ toJson . }}
     {{- end }}
 {{- end }}
-{{- if .Values.etcd.replicas }}
+{{- if include "segue.etcdReplicas" . }}
 {{- $etcd := dict "root" . "role" "etcd" }}
 ---
 apiVersion: networking.k8s.io/v1
