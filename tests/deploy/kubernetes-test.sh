@@ -176,8 +176,9 @@ quietly kubectl delete "pvc/data-$leader" "pod/$leader"
 eventually fresh status </dev/null
 fresh consume orders --count 100 --ack --timeout 60s </dev/null | cmp - <(seq 100) || fail "messages were lost"
 expect_refusal etcd.replicas helm upgrade fresh "$chart" --reuse-values --set nodes.replicas=2
+# Helm uninstalls the objects of the last revision, even if that has failed.
+quietly helm upgrade fresh "$chart" --reuse-values --wait --timeout 10m
 quietly helm uninstall fresh --cascade foreground --wait
-quietly kubectl delete job fresh-setup
 
 say "installing the chart with one copy"
 install_chart() { quietly helm install segue "$chart" --values /test/values.yaml --wait --timeout 10m "$@"; }
@@ -230,12 +231,12 @@ say "applying the default values with helm template, which must not convert the 
 # expect_no_conversion [OPTION...]: runs the setup Job before anything else, as Argo CD does.
 expect_no_conversion() {
   render --set replication.factor=auto --show-only templates/setup.yaml "$@" >"$work/hooks.yaml" 2>/dev/null
-  quietly kubectl delete --ignore-not-found --cascade foreground -f /test/hooks.yaml
+  quietly kubectl delete --ignore-not-found --cascade=foreground -f /test/hooks.yaml
   quietly kubectl apply -f /test/hooks.yaml
   quietly kubectl wait --for condition=Failed job/segue-setup --timeout 5m
   expect_output replication.factor=1 kubectl logs job/segue-setup
   expect_refusal NotFound kubectl get secret segue-etcd
-  quietly kubectl delete --cascade foreground -f /test/hooks.yaml
+  quietly kubectl delete --cascade=foreground -f /test/hooks.yaml
 }
 expect_no_conversion
 
