@@ -352,6 +352,7 @@ NodeCatalog::Options Node::catalog_options() {
   NodeCatalog::Options options;
   options.definitions = std::move(environment_.definitions);
   options.recovered = recovering_;
+  options.restored = environment_.files.exists(self_.data_dir + "/" + storage::kRestoredMarkerName);
   options.joins = environment_.joins;
   options.durable_end = catalog_start_.durable_end;
   options.leadership.members = {configured_nodes(config), configured_routers(config),

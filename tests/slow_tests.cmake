@@ -3,6 +3,7 @@
 set(slow_cluster
   Backup.OnlineBackupHasEveryConfirmedMessageWithoutGaps
   Backup.RestoresAWholeClusterAfterMovesAndAHandover
+  BackupInSteps.NodesResume*
   BenchInterrupt.StopsWhileWaitingForConfirms
   ConnectionLimits.EndlessMessageAfterLoginIsCutOff
   FullDisk.*  # needs root

@@ -4,7 +4,8 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <optional>
+#include <future>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -40,13 +41,15 @@ constexpr const char* kBackupHelp =
     "An online backup does not block publishers or consumers. Each node writes to TARGET on its "
     "own machine, so use a shared mount to collect the files. A relative TARGET is resolved "
     "against the current directory. If storage.backup_directory is set, TARGET must be inside it. "
-    "Nodes are copied one at a time, the catalog leader last, and segment copying is limited to "
-    "gc.bytes_per_second. The backup contains every unacknowledged message confirmed before it "
-    "started, plus a gap-free prefix of each queue's later messages. A backup of all nodes waits "
-    "for shard moves to finish, and fails if a shard moves meanwhile.\n\n"
-    "After a failure or Ctrl-C, the incomplete backup is deleted and completed backups of other "
+    "Segment copying is limited to gc.bytes_per_second on each node. The backup contains every "
+    "unacknowledged durable message confirmed before it started, also one that is moving to "
+    "another queue, plus a gap-free prefix of each queue's later messages. A backup of all nodes "
+    "waits for shard moves to finish, and fails if a shard moves before all nodes have taken their "
+    "snapshots.\n\n"
+    "After a failure or Ctrl-C, the incomplete backups are deleted and completed backups of other "
     "nodes are kept. A node that is killed leaves files without a manifest; delete them. If this "
-    "command is killed, the node finishes its backup unless you use --cancel.\n\n"
+    "command is killed before the snapshots, the nodes abandon the backup within 5 s. Afterwards, "
+    "they finish it unless you use --cancel.\n\n"
     "Exit codes: 0 success, 1 refused or failed. Offline only: 66 directory missing or unreadable; "
     "71 disk error or disk full; 73 node is running, not a data directory, or TARGET not empty.\n\n"
     "Examples:\n"
@@ -57,7 +60,8 @@ constexpr const char* kRestoreHelp =
     "Creates a node's data directory from a backup and verifies every file against the manifest. "
     "If BACKUP contains all nodes of a cluster, restores them to DATA_DIR/n1, DATA_DIR/n2, ... "
     "Each node's directory must be empty or must not exist, and nothing is restored on failure. "
-    "Start the nodes with the node ids, cluster name and shard count recorded in the backup.\n\n"
+    "Start the nodes with the node ids, cluster name and shard count recorded in the backup. A "
+    "restored node connects only to the nodes in its configuration, so list them all.\n\n"
     "A cluster's backup is refused if it lacks a node, or mixes different backups. To restore each "
     "node on its own machine, specify its subdirectory, and compare the backup id that each "
     "restore prints.\n\n"
@@ -77,19 +81,163 @@ constexpr const char* kRestoreHelp =
 
 constexpr int kBackupPollMs = 100;
 
-/// Starts, queries or cancels the online backup of `node`.
-client::Result<v1::NodeBackupOk> node_backup(client::Connection& connection,
-                                             v1::NodeBackup::Action action, const std::string& node,
-                                             const std::string& target = {}, std::uint64_t id = 0) {
+v1::Request backup_request(v1::NodeBackup::Action action, const std::string& node) {
   v1::Request request;
   request.mutable_node_backup()->set_action(action);
   request.mutable_node_backup()->set_node(node);
-  request.mutable_node_backup()->set_target(target);
-  request.mutable_node_backup()->set_id(id);
-  const auto reply = call(connection.admin(), request);
-  if (!reply) return reply.error();
-  return reply->node_backup_ok();
+  return request;
 }
+
+/// One node's part of an online backup.
+struct BackupPart {
+  std::string node;
+  std::string directory;
+  v1::NodeBackupOk state{};  // as last reported
+
+  bool is_running() const { return state.state() == v1::NodeBackupOk::STATE_RUNNING; }
+  bool is_busy() const { return is_running() && !state.waiting(); }
+  bool is_done() const { return state.state() == v1::NodeBackupOk::STATE_DONE; }
+};
+
+/// Takes the nodes through the steps that v1::NodeBackup describes. The functions print their
+/// errors, and return an exit code.
+class BackupSteps {
+ public:
+  /// The last of `parts` must be that of the catalog leader. The arguments must outlive this
+  /// object.
+  BackupSteps(Console& console, client::Admin& admin, std::span<BackupPart> parts, std::uint64_t id)
+      : console_(console), admin_(admin), parts_(parts), id_(id) {}
+
+  /// `layout` is the cluster's status before the backup. After a failure, calls cancel().
+  int run(const v1::ClusterStatusOk& layout) {
+    const int code =
+        parts_.size() == 1 ? step(v1::NodeBackup::ACTION_START, parts_) : run_together(layout);
+    console_.end_progress();
+    if (code != kExitOk) cancel();
+    return code;
+  }
+
+ private:
+  using Replies = std::vector<std::pair<BackupPart*, std::future<client::Result<v1::Reply>>>>;
+
+  int run_together(const v1::ClusterStatusOk& layout) {
+    int code = step(v1::NodeBackup::ACTION_PREPARE, parts_);
+    if (code == kExitOk) code = step(v1::NodeBackup::ACTION_HOLD, parts_);
+    // The catalog leader comes last, because its catalog must know the queues of all other nodes.
+    if (code == kExitOk)
+      code = step(v1::NodeBackup::ACTION_SNAPSHOT, parts_.first(parts_.size() - 1));
+    if (code == kExitOk) code = step(v1::NodeBackup::ACTION_SNAPSHOT, parts_.last(1));
+    if (code == kExitOk) code = verify_layout(layout);
+    return code == kExitOk ? step(v1::NodeBackup::ACTION_COPY, parts_) : code;
+  }
+
+  /// Sends `action` to `parts`, and waits until each has finished or needs the next action.
+  int step(v1::NodeBackup::Action action, std::span<BackupPart> parts) {
+    int code = receive(send(action, parts));
+    while (code == kExitOk && std::ranges::any_of(parts, &BackupPart::is_busy)) {
+      show_progress();
+      console_.wait_readable(-1, kBackupPollMs);
+      if (console_.stop_requested()) return kExitInterrupted;
+      code = receive(send(v1::NodeBackup::ACTION_STATUS, parts));
+    }
+    return code;
+  }
+
+  Replies send(v1::NodeBackup::Action action, std::span<BackupPart> parts) {
+    const bool begins =
+        action == v1::NodeBackup::ACTION_START || action == v1::NodeBackup::ACTION_PREPARE;
+    Replies replies;
+    for (BackupPart& part : parts) {
+      if (!begins && !part.is_running()) continue;
+      v1::Request request = backup_request(action, part.node);
+      request.mutable_node_backup()->set_id(id_);
+      if (begins) request.mutable_node_backup()->set_target(part.directory);
+      replies.emplace_back(&part, call_async(admin_, std::move(request)));
+    }
+    return replies;
+  }
+
+  /// Stores all replies, and reports the first failure.
+  int receive(Replies replies) {
+    int code = kExitOk;
+    for (auto& [part, future] : replies) {
+      const client::Result<v1::Reply> reply = future.get();
+      if (reply && reply->node_backup_ok().id() == id_) part->state = reply->node_backup_ok();
+      if (code == kExitOk) code = report_failure(*part, reply);
+    }
+    return code;
+  }
+
+  int report_failure(const BackupPart& part, const client::Result<v1::Reply>& reply) {
+    if (reply && reply->node_backup_ok().id() == id_ && !part.state.has_failure()) return kExitOk;
+    console_.end_progress();
+    const std::string what = "back up node " + part.node;
+    if (!reply) return report(console_, what, reply.error());
+    if (reply->node_backup_ok().id() != id_) {
+      console_.note(fmt::format("segue: cannot {}: the node restarted", what));
+      return kExitRefused;
+    }
+    const client::Error failure = client::from_wire(part.state.failure());
+    if (failure.code != client::ErrorCode::kConnectionForced)
+      return report(console_, what, failure);
+    console_.note(
+        fmt::format("segue: cannot {}: {} by another client", what, printable(failure.text)));
+    return kExitRefused;
+  }
+
+  /// Fails if a shard has begun to move, because it could be missing from the snapshots of both its
+  /// source and its target. Moves after the snapshots do no harm.
+  int verify_layout(const v1::ClusterStatusOk& before) {
+    const auto current = cluster_status(admin_);
+    std::string problem = current ? layout_change(before, *current) : current.error().to_string();
+    if (problem.empty() && layout_is_changing(*current)) problem = "a shard has begun to move";
+    if (problem.empty()) return kExitOk;
+    console_.end_progress();
+    console_.note(fmt::format("segue: cannot back up the cluster consistently: {}; try again",
+                              printable(problem)));
+    return kExitRefused;
+  }
+
+  /// Cancels the running parts, waits until their files are deleted, and names those that remain.
+  void cancel() {
+    std::vector<const BackupPart*> remaining;
+    auto action = v1::NodeBackup::ACTION_CANCEL;
+    while (std::ranges::any_of(parts_, &BackupPart::is_running) && !console_.stop_again()) {
+      if (action == v1::NodeBackup::ACTION_STATUS) console_.wait_readable(-1, kBackupPollMs);
+      for (auto& [part, future] :
+           send(std::exchange(action, v1::NodeBackup::ACTION_STATUS), parts_)) {
+        const client::Result<v1::Reply> reply = future.get();
+        const bool is_known = reply && reply->node_backup_ok().id() == id_;
+        part->state = is_known ? reply->node_backup_ok() : v1::NodeBackupOk();
+        if (!is_known) remaining.push_back(part);
+      }
+    }
+    for (const BackupPart& part : parts_) {
+      if (part.is_running() || part.is_done()) remaining.push_back(&part);
+    }
+    if (remaining.empty() && console_.stop_requested())
+      console_.note("segue: interrupted; no files were left");
+    for (const BackupPart* part : remaining) {
+      console_.note(fmt::format("segue: node {} may have left files; delete {}",
+                                printable(part->node), printable(part->directory)));
+    }
+  }
+
+  void show_progress() {
+    std::uint64_t copied = 0;
+    std::uint64_t total = 0;
+    for (const BackupPart& part : parts_) {
+      copied += part.state.copied_bytes();
+      total += part.state.total_bytes();
+    }
+    console_.progress(fmt::format("copied {} of {}", human_bytes(copied), human_bytes(total)));
+  }
+
+  Console& console_;
+  client::Admin& admin_;
+  const std::span<BackupPart> parts_;
+  const std::uint64_t id_;
+};
 
 class BackupCommand final : public SessionCommand {
  public:
@@ -134,7 +282,6 @@ class BackupCommand final : public SessionCommand {
         whole_cluster ? wait_for_moves(console, connection) : cluster_status(connection.admin());
     if (!cluster) return report(console, "get the cluster status", cluster.error());
     if (console.stop_requested()) return kExitInterrupted;
-    if (whole_cluster) layout_ = *cluster;
     std::vector<std::string> nodes;
     for (const auto& node : cluster->nodes()) {
       if (whole_cluster && !node.connected()) {
@@ -146,8 +293,6 @@ class BackupCommand final : public SessionCommand {
       }
       if (node.id() != cluster->catalog_leader()) nodes.push_back(node.id());
     }
-    // Back up the catalog leader last. The other nodes replicate the catalog (the cluster's
-    // metadata) from the leader, so their backups must not hold a newer version than the leader's.
     nodes.push_back(cluster->catalog_leader());
     if (!node_.empty()) nodes = {node_};
     if (status_ || cancel_) return query_nodes(console, connection, nodes);
@@ -160,13 +305,14 @@ class BackupCommand final : public SessionCommand {
     }
     std::string target = absolute_path.lexically_normal().string();
     while (target.size() > 1 && target.back() == '/') target.pop_back();
+    std::vector<BackupPart> parts;
+    for (const std::string& node : nodes)
+      parts.push_back({node, node_.empty() ? fmt::format("{}/{}", target, node) : target});
+    const int code = BackupSteps(console, connection.admin(), parts, id_).run(*cluster);
+    if (code != kExitOk) return code;
     JsonWriter json;
     json.begin_array();
-    for (const std::string& node : nodes) {
-      const std::string directory = node_.empty() ? fmt::format("{}/{}", target, node) : target;
-      v1::NodeBackupOk result;
-      const int code = back_up(console, connection, node, directory, result);
-      if (code != kExitOk) return code;
+    for (const auto& [node, directory, result] : parts) {
       if (json_) {
         json.begin_object().field("node", node).field("directory", directory);
         json.field("backup_id", fmt::format("{:016x}", id_));
@@ -175,7 +321,6 @@ class BackupCommand final : public SessionCommand {
         console.write(fmt::format("backup of node {}: {}, {}, in {}\n", printable(node),
                                   counted(result.files(), "file"),
                                   human_bytes(result.copied_bytes()), printable(directory)));
-        console.flush();
       }
     }
     console.write(json_ ? json.end_array().take() + "\n" : fmt::format("backup id {:016x}\n", id_));
@@ -209,24 +354,6 @@ class BackupCommand final : public SessionCommand {
     }
   }
 
-  /// Returns false, after cancelling the backup of `node` and printing why, unless the layout is
-  /// known to be unchanged. Nodes are copied at different times, so a shard that moves meanwhile
-  /// can be missing from the backups of both its source and its target.
-  bool verify_layout(Console& console, client::Connection& connection,
-                     const std::string& node) const {
-    if (!layout_) return true;
-    const auto current = cluster_status(connection.admin());
-    const std::string problem =
-        current ? layout_change(*layout_, *current) : current.error().to_string();
-    if (problem.empty()) return true;
-    (void)node_backup(connection, v1::NodeBackup::ACTION_CANCEL, node);
-    console.end_progress();
-    console.note(
-        fmt::format("segue: cannot back up the cluster consistently: {}; delete {} and try again",
-                    printable(problem), printable(first_)));
-    return false;
-  }
-
   /// Runs --status or --cancel on each node, continuing past unreachable nodes.
   int query_nodes(Console& console, client::Connection& connection,
                   const std::vector<std::string>& nodes) const {
@@ -234,13 +361,13 @@ class BackupCommand final : public SessionCommand {
     JsonWriter json;
     json.begin_array();
     for (const std::string& node : nodes) {
-      const auto backup = node_backup(
-          connection, cancel_ ? v1::NodeBackup::ACTION_CANCEL : v1::NodeBackup::ACTION_STATUS,
-          node);
-      if (!backup) {
-        code = report(console, fmt::format("query node {}", node), backup.error());
+      const auto action = cancel_ ? v1::NodeBackup::ACTION_CANCEL : v1::NodeBackup::ACTION_STATUS;
+      const auto reply = call(connection.admin(), backup_request(action, node));
+      if (!reply) {
+        code = report(console, fmt::format("query node {}", node), reply.error());
         continue;
       }
+      const v1::NodeBackupOk* const backup = &reply->node_backup_ok();
       if (!json_) {
         console.write(fmt::format("node {}: {}\n", printable(node), text_of(*backup)));
         continue;
@@ -277,51 +404,6 @@ class BackupCommand final : public SessionCommand {
     return "no backup since the node started";
   }
 
-  int back_up(Console& console, client::Connection& connection, const std::string& node,
-              const std::string& target, v1::NodeBackupOk& result) const {
-    const std::string what = "back up node " + node;
-    auto current = node_backup(connection, v1::NodeBackup::ACTION_START, node, target, id_);
-    if (!current) return report(console, what, current.error());
-    bool cancelled = false;
-    while (current->state() == v1::NodeBackupOk::STATE_RUNNING) {
-      console.progress(fmt::format("{}: {} of {}", node, human_bytes(current->copied_bytes()),
-                                   human_bytes(current->total_bytes())));
-      console.wait_readable(-1, kBackupPollMs);
-      const bool cancel =
-          !std::exchange(cancelled, cancelled || console.stop_requested()) && cancelled;
-      if (cancelled && console.stop_again()) return kExitInterrupted;
-      current = node_backup(
-          connection, cancel ? v1::NodeBackup::ACTION_CANCEL : v1::NodeBackup::ACTION_STATUS, node);
-      if (!current) {
-        console.end_progress();
-        return report(console, what, current.error());
-      }
-      if (!verify_layout(console, connection, node)) return kExitRefused;
-    }
-    console.end_progress();
-    result = *current;
-    if (current->state() == v1::NodeBackupOk::STATE_DONE && current->target() == target)
-      return kExitOk;
-    if (cancelled) {
-      console.note("segue: interrupted; no files were left in " + target);
-      return kExitInterrupted;
-    }
-    if (current->has_failure() && current->target() == target) {
-      const client::Error failure = client::from_wire(current->failure());
-      if (failure.code != client::ErrorCode::kConnectionForced)
-        return report(console, what, failure);
-      console.note(fmt::format("segue: cannot {}: {} by another client; no files were left in {}",
-                               what, printable(failure.text), printable(target)));
-      return kExitRefused;
-    }
-    console.note(
-        fmt::format("segue: cannot {}: the node restarted; delete the incomplete backup in {}",
-                    what, printable(target)));
-    return kExitRefused;
-  }
-
-  // The status at the start of a backup of the whole cluster.
-  std::optional<v1::ClusterStatusOk> layout_;
   // Recorded in each node's manifest, so that parts of different backups can be told apart.
   const std::uint64_t id_ = SystemRandom().next_u64();
   std::string first_;

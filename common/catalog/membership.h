@@ -3,7 +3,7 @@
 // Combines the catalog's members with the configuration file. The catalog decides which nodes
 // belong to the cluster and which one leads. The file decides until the catalog has members. It
 // also overrides the endpoints of the nodes that it lists, unless a node has been removed from that
-// endpoint and added at another.
+// endpoint and added at another. A restored catalog has no endpoints except those of the file.
 
 #include <map>
 #include <string>

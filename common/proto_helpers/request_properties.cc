@@ -31,6 +31,12 @@ bool is_backup_query(const v1::NodeBackup& backup) {
   return backup.action() == v1::NodeBackup::ACTION_STATUS;
 }
 
+bool starts_or_cancels(const v1::NodeBackup& backup) {
+  return backup.action() == v1::NodeBackup::ACTION_START ||
+         backup.action() == v1::NodeBackup::ACTION_PREPARE ||
+         backup.action() == v1::NodeBackup::ACTION_CANCEL;
+}
+
 // Restored records carry versions. The other overrides destroy copies of a shard.
 bool only_restores(const v1::OverridePlacement& change) {
   return !change.has_force_leader() && change.discard().empty();
@@ -127,8 +133,9 @@ std::optional<RequestProperties> properties_of(const v1::Request& request) {
       return Row{resend_if(only_restores(request.override_placement())),
                  audited_change("overrode the placement on"), kCluster};
     case Request::kNodeBackup: {
-      const bool is_query = is_backup_query(request.node_backup());
-      return Row{resend_if(is_query), audit_if(!is_query, audited_change("controlled a backup:")),
+      const v1::NodeBackup& backup = request.node_backup();
+      return Row{resend_if(is_backup_query(backup)),
+                 audit_if(starts_or_cancels(backup), audited_change("controlled a backup:")),
                  kCluster};
     }
     case Request::kCollectGarbage: {

@@ -252,6 +252,8 @@ ZmqLinkTransport::ZmqLinkTransport(ZmqContext& context, Poller& poller, std::str
       connection_(context, poller, std::move(options)) {}
 
 Status ZmqLinkTransport::open() {
+  if (endpoint_.empty())
+    return Status(Code::kInvalidConfig, "its endpoint is unknown; list it in the configuration");
   if (keys_ != nullptr) connection_.set_keys(*keys_);
   return connection_.open(endpoint_);
 }

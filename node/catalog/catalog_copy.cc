@@ -37,6 +37,32 @@ void CatalogCopy::reset(CatalogState snapshot) {
   feed_.on_reset();
 }
 
+void CatalogCopy::replace_endpoints(EndpointMap configured) {
+  own_endpoints_ = std::move(configured);
+  if (state_.members().empty()) return;
+  v1::CatalogEntry members;
+  members.set_index(state_.index().value);
+  for (const auto& [id, member] : state_.members())
+    *members.add_changes()->mutable_node_set() = member;
+  replace_endpoints_in(members);
+  CatalogState changed = state_;
+  changed.load(members, state_);
+  // Followers now get a snapshot, instead of replayed entries that have the old endpoints.
+  reset(std::move(changed));
+}
+
+void CatalogCopy::replace_endpoints_in(v1::CatalogEntry& entry) const {
+  if (!own_endpoints_) return;
+  for (v1::CatalogChange& change : *entry.mutable_changes()) {
+    if (!change.has_node_set() || change.node_set().state() == v1::NodeMember::STATE_REMOVED)
+      continue;
+    v1::NodeMember& member = *change.mutable_node_set();
+    const auto listed = own_endpoints_->find(member.id());
+    member.set_endpoint(listed != own_endpoints_->end() ? listed->second : std::string());
+    member.clear_former_endpoints();
+  }
+}
+
 void CatalogCopy::release_log() {
   // A release counts as part of this node's log, so release only entries that it has logged itself.
   // Check and repair would otherwise mistake a follower for the leader.

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "common/catalog/catalog_state.h"
+#include "common/catalog/membership.h"
 #include "node/catalog/catalog_feed.h"
 #include "node/catalog/catalog_file.h"
 #include "storage/api/disk_data_center.h"
@@ -43,6 +44,11 @@ class CatalogCopy {
   bool apply(const v1::CatalogEntry& entry);
   /// Replaces the entire catalog with `snapshot`.
   void reset(CatalogState snapshot);
+  /// Gives each member its endpoint in `configured`, or none. Call it on a restored catalog, whose
+  /// endpoints may be those of a cluster that is still running. Leaves the index unchanged.
+  void replace_endpoints(EndpointMap configured);
+  /// Does the same to an entry from the restored log, if replace_endpoints() has been called.
+  void replace_endpoints_in(v1::CatalogEntry& entry) const;
   /// Lets the WAL delete the entries that are in catalog.db.
   void release_log();
 
@@ -55,6 +61,7 @@ class CatalogCopy {
   std::optional<CatalogFile> file_;
   CatalogIndex saved_index_;
   LogIndex log_end_;
+  std::optional<EndpointMap> own_endpoints_;  // see replace_endpoints()
 };
 
 }  // namespace segue::node

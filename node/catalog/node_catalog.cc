@@ -58,6 +58,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db, const PackedEnt
       !parts_.disk.set_catalog_id(state().position().catalog_id)) {
     copy_.file().replace();
   }
+  if (options_.restored) copy_.replace_endpoints(options_.leadership.members.nodes);
 
   queues_.emplace(
       copy_.state(),
@@ -90,6 +91,13 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db, const PackedEnt
     return {};
   }
   update_members();
+  for (const auto& [id, endpoint] : members_) {
+    if (!endpoint.empty() || id == self()) continue;
+    parts_.log.warn("node_not_configured",
+                    {{"node", id},
+                     {"reason", "after a restore, only the configuration has the nodes' endpoints"},
+                     {"advice", "list that node in the configuration, and restart"}});
+  }
   if (!state().members().empty() && members_.contains(self())) membership_ = Membership::kMember;
   if (is_leader) return start_leader();
   if (first == CatalogRole::Decision::Action::kFollow) options_.definitions.clear();

@@ -40,6 +40,8 @@ class NodeCatalog {
     /// True if the operator has just replaced the catalog. load() then deletes the stored queues
     /// that the catalog lacks, and neither leads nor follows.
     bool recovered = false;
+    /// True if the data directory comes from a backup. load() then forgets the stored endpoints.
+    bool restored = false;
     /// True if etcd has records of the cluster. A node with an empty catalog then waits for the
     /// catalog of the other nodes, instead of creating a new one.
     bool joins = false;

@@ -125,7 +125,9 @@ bool ReplicatedRole::poll(CatalogLeader* leader, TimePoint now) {
       for (const CatalogCommand& command : log->state().catalog) {
         v1::CatalogEntry entry;
         const bool is_next = command.index == copy_.state().index().value + 1;
-        if (is_next && entry.ParseFromString(command.entry)) copy_.apply(entry);
+        if (!is_next || !entry.ParseFromString(command.entry)) continue;
+        if (command.index <= own_log_end_.value) copy_.replace_endpoints_in(entry);
+        copy_.apply(entry);
       }
     }
   }

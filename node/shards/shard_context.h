@@ -43,6 +43,9 @@ struct ShardContext {
   std::uint64_t best_effort_queue_bytes = UINT64_MAX;
   /// Increases before the proposed commands are written or sent to the followers.
   std::uint64_t write_number = 1;
+  /// True while a backup keeps the removals of messages out of the log (see BackupRequests). Code
+  /// that cannot wait for them clears it, which makes the backup fail.
+  bool holds_removals = false;
 };
 
 }  // namespace segue::node

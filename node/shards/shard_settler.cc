@@ -399,6 +399,7 @@ void ShardSettler::flush() {
   propose_batch<RequeueCommand>(requeues_, false);
   if (!requeues_.empty()) return;
   if (!removals_.empty()) {
+    if (context_.holds_removals) return;
     propose_batch<SettleCommand>(removals_, sync_removals_);
     // A message must not leave a last-value queue before the one that it has replaced.
     if (!removals_.empty()) return;

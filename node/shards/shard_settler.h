@@ -75,8 +75,8 @@ class ShardSettler {
   void reply_after_removals(DeferredReply reply, bool sync);
   /// Makes the next flush() request an fsync when it submits message removals to the log.
   void sync_removals() { sync_removals_ = true; }
-  /// Submits the batched changes to the shard's log. If the log is out of space, keeps them for a
-  /// later flush().
+  /// Submits the batched changes to the shard's log. If the log is out of space, or a backup holds
+  /// the removals, keeps them for a later flush().
   void flush();
   /// Returns the time for which the batched changes may still wait. See ShardContext::ack_delay.
   Duration flush_due_in() const;
@@ -85,7 +85,7 @@ class ShardSettler {
   bool has_unflushed() const;
   /// Discards the changes that flush() has not submitted, and returns the replies that waited.
   std::vector<DeferredReply> abandon();
-  /// Schedules another flush() for changes that did not fit in the log.
+  /// Schedules another flush() for changes that an earlier one has kept.
   void on_tick();
   DropLog& drops() { return drops_; }
 

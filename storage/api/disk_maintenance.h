@@ -35,6 +35,8 @@ struct BackupOptions {
   std::uint64_t bytes_per_second = 64ull << 20;  // rate limit for copying sealed segments
   std::string allowed_below = {};                // if set, `target` must be in this directory
   std::uint64_t id = 0;                          // see BackupManifest::id
+  /// If set, the backup waits for continue_backup() before its snapshot, and again after it.
+  bool waits = false;
 };
 
 /// Progress of the running backup, or the result of the most recent one.
@@ -46,6 +48,7 @@ struct BackupState {
   std::uint64_t files = 0;  // files copied so far
   std::uint64_t copied_bytes = 0;
   std::uint64_t total_bytes = 0;  // total bytes to copy; 0 until that is known
+  bool waiting = false;           // see BackupOptions::waits
 };
 
 struct DiskStats {
@@ -109,11 +112,14 @@ class DiskMaintenance {
   // ---- backup
 
   /// Starts a backup in the background. The backup is crash-consistent and includes all data that
-  /// is durable at the time of this call.
+  /// has committed at the time of this call.
   ///
   /// The backup is complete once its manifest is written. A failed or cancelled backup leaves no
   /// files behind. Returns PRECONDITION_FAILED if another backup is running.
   virtual Status begin_backup(BackupOptions options) = 0;
+  /// Ends the wait of a backup that is `waiting`. The snapshot includes all data that has committed
+  /// at the time of the first call. Checkpoints are suspended while a backup waits.
+  virtual void continue_backup() = 0;
   /// Cancels the running backup, if any. The cancellation completes asynchronously.
   virtual void cancel_backup() = 0;
   virtual BackupState backup() const = 0;

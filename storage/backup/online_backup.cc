@@ -88,6 +88,10 @@ Status OnlineBackup::begin(BackupOptions options) {
   return {};
 }
 
+void OnlineBackup::resume() {
+  if (state_.waiting) enter_next();
+}
+
 void OnlineBackup::cancel() {
   if (state_.stage != BackupState::Stage::kRunning || phase_ == Phase::kCleanUp) return;
   cancelled_ = true;
@@ -106,7 +110,8 @@ void OnlineBackup::enter(Phase phase) {
   work_->next = 0;
   work_->finished = false;
   next_at_ = {};
-  if (phase == Phase::kHeld) take_log_extent();
+  state_.waiting = false;
+  if (phase == Phase::kSnapshot) snapshot_records_ = parts_.committed_records();
   if (phase == Phase::kThrottled) end_hold();
   post_next();
 }
@@ -138,6 +143,15 @@ void OnlineBackup::post_next() {
       return post(&OnlineBackup::link_some, false, kAll);
     case Phase::kCatalog:
       return post(&OnlineBackup::copy_catalog_file, false, kAll);
+    case Phase::kBeforeSnapshot:
+    case Phase::kAfterSnapshot:
+      state_.waiting = work_->options.waits;
+      if (!state_.waiting) enter_next();
+      return;
+    case Phase::kSnapshot:
+      if (parts_.written_records() < snapshot_records_) return;
+      take_log_extent();
+      return enter_next();
     case Phase::kHeld:
       return post(&OnlineBackup::copy_held, false, kBackupStepBytes);
     case Phase::kThrottled:
@@ -176,7 +190,7 @@ void OnlineBackup::on_job_done() {
     return;
   }
   if (cancelled_) return fail(Status(Code::kConnectionForced, "the backup was cancelled"));
-  if (work_->finished) return enter(static_cast<Phase>(static_cast<int>(phase_) + 1));
+  if (work_->finished) return enter_next();
   if (phase_ != Phase::kThrottled) return post_next();
   // Delay the next job to stay within `bytes_per_second`.
   const double seconds = static_cast<double>(cost) / static_cast<double>(std::max<std::uint64_t>(
@@ -224,11 +238,11 @@ Result<Step> OnlineBackup::link_some(Work& work) const {
   SEGUE_ASSIGN_OR_RETURN(step, work.walk->next(paths));
   SEGUE_RETURN_IF_ERROR(link_files(work, paths));
   if (step == Step::kRetryLater) return step;
-  std::uint64_t needed = work.total_bytes + work.log_bytes + kSlack;
+  work.needed_bytes = work.total_bytes + work.log_bytes + kSlack;
   if (const auto catalog = size_of(parts_.files, parts_.root + "/catalog.db"); catalog.is_ok()) {
-    needed += *catalog;
+    work.needed_bytes += *catalog;
   }
-  SEGUE_RETURN_IF_ERROR(check_free_space(parts_.files, work.options.target, needed,
+  SEGUE_RETURN_IF_ERROR(check_free_space(parts_.files, work.options.target, work.needed_bytes,
                                          work.held.size() + work.throttled.size(),
                                          work.options.keep_free));
   return Step::kDone;
@@ -278,6 +292,11 @@ Result<Step> OnlineBackup::copy_catalog_file(Work& work) const {
 }
 
 Result<Step> OnlineBackup::copy_some(Work& work, const std::vector<BackupSource>& items) const {
+  // Check again, because the backups of other nodes may be filling the same volume.
+  const std::uint64_t left =
+      work.needed_bytes - std::min(work.needed_bytes, work.target->copied_bytes());
+  SEGUE_RETURN_IF_ERROR(
+      check_free_space(parts_.files, work.options.target, left, 0, work.options.keep_free));
   std::uint64_t copied = 0;
   while (copied < kBackupStepBytes && work.next < items.size()) {
     const BackupSource& item = items[work.next];

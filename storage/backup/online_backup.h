@@ -23,10 +23,11 @@ inline constexpr const char* kBackupLinksName = "backup.links";
 
 /// Takes a crash-consistent backup of a running node's data directory.
 ///
-/// The backup has three steps:
+/// The backup has four steps. Checkpointing and WAL recycling are paused during the first three.
 /// 1. Hard-link the segments, checkpoints and `log_ends` file, to protect them from deletion.
-/// 2. Copy the WAL, indexes and checkpoints. Checkpointing and WAL recycling are paused meanwhile.
-/// 3. Copy the append-only .data files at a limited rate.
+/// 2. Take the snapshot, which only notes where the WAL ends.
+/// 3. Copy the WAL, indexes and checkpoints.
+/// 4. Copy the append-only .data files at a limited rate.
 ///
 /// Belongs to the reactor thread. Stop or abandon the executor before destroying this object.
 class OnlineBackup {
@@ -43,17 +44,32 @@ class OnlineBackup {
     std::function<void(bool)> hold;
     /// Returns the WAL files and their committed sizes.
     std::function<std::vector<WalFileUse>()> log_extent;
+    /// See the functions of WalWriter that have these names.
+    std::function<std::uint64_t()> committed_records;
+    std::function<std::uint64_t()> written_records;
   };
   explicit OnlineBackup(Parts parts) : parts_(std::move(parts)) {}
 
   Status begin(BackupOptions options);
+  /// See DiskMaintenance::continue_backup().
+  void resume();
   void cancel();
   /// Starts the next copy job once the rate limit allows it.
   void poll(TimePoint now);
   const BackupState& state() const { return state_; }
 
  private:
-  enum class Phase { kLink, kCatalog, kHeld, kThrottled, kFinish, kCleanUp };
+  enum class Phase {
+    kLink,
+    kCatalog,
+    kBeforeSnapshot,
+    kSnapshot,
+    kAfterSnapshot,
+    kHeld,
+    kThrottled,
+    kFinish,
+    kCleanUp
+  };
   /// The state of one backup. Needs no lock: only one background job uses this state at a time, and
   /// the reactor thread uses it only between jobs.
   struct Work {
@@ -67,6 +83,7 @@ class OnlineBackup {
     BackupManifest manifest;
     std::uint64_t log_bytes = 0;
     std::uint64_t total_bytes = 0;
+    std::uint64_t needed_bytes = 0;  // the estimated disk space for the whole backup
     /// The bytes that the current job counts against the rate limit. Includes an overhead per file.
     std::uint64_t job_cost = 0;
     /// The directory created last. Avoids a repeated mkdir for every file in that directory.
@@ -81,6 +98,7 @@ class OnlineBackup {
   void post_next();
   void on_job_done();
   void enter(Phase phase);
+  void enter_next() { enter(static_cast<Phase>(static_cast<int>(phase_) + 1)); }
   void fail(const Status& status);
   void end_hold();
   void take_log_extent();
@@ -103,6 +121,7 @@ class OnlineBackup {
   bool holds_ = false;
   bool busy_ = false;  // a background job is pending
   bool cancelled_ = false;
+  std::uint64_t snapshot_records_ = 0;  // the snapshot waits until the WAL has written this many
   TimePoint now_{};
   TimePoint next_at_{};
   TimePoint held_since_{};

@@ -69,6 +69,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
   QueueGc collecting(QueueId queue) const override;
   void set_gc(QueueId queue, const GcOverrides& overrides) override;
   Status begin_backup(BackupOptions options) override;
+  void continue_backup() override { backup_->resume(); }
   void cancel_backup() override { backup_->cancel(); }
   BackupState backup() const override { return backup_->state(); }
   void run_in_background(std::function<void()> work, std::function<void()> done) override;

@@ -126,6 +126,7 @@ Status WalWriter::append(LogRecord record) {
   if (files_.is_short_of_space()) SEGUE_RETURN_IF_ERROR(check_space(bytes, record.uses_reserve));
   queued_bytes_ += bytes;
   queued_.push_back(std::move(record));
+  ++appended_records_;
   return Status::ok();
 }
 
@@ -165,6 +166,7 @@ bool WalWriter::commit_unwritten() {
   if (now >= write_due_) return false;
   for (const LogRecord& record : added) committed_.push_back({record.shard, record.index});
   unwritten_ = queued_.size();
+  early_records_ = appended_records_;
   return true;
 }
 
@@ -210,6 +212,7 @@ bool WalWriter::write_inline() {
     signal_.notify();  // wake the WAL thread so that it schedules an fsync for these records
   }
   disown();
+  report.records = queued_.size();
   queued_.clear();
   queued_bytes_ = 0;
   if (status) {
@@ -291,6 +294,7 @@ void WalWriter::drain_reports() {
 }
 
 void WalWriter::take_report(Report& report) {
+  written_records_ += report.records;
   for (WalFileProgress& file : report.progress) {
     if (!writing_ || used_.back().number != file.number) begin_file(file.number);
     // The writer has switched files early, and no further checkpoint may come to release it.
@@ -513,6 +517,7 @@ Status WalWriter::write_records(const std::vector<Handover>& taken, Report& repo
     if (handover.switches_file) SEGUE_RETURN_IF_ERROR(appender_.switch_file(report.progress));
     if (handover.probes) SEGUE_RETURN_IF_ERROR(appender_.write_probe());
     sync = sync || handover.probes;
+    report.records += handover.records.size();
     for (const LogRecord& record : handover.records) {
       SEGUE_RETURN_IF_ERROR(appender_.add(record, report.progress));
       sync = sync || record.sync;

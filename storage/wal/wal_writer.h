@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <deque>
@@ -97,6 +98,11 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// Returns the WAL files that are still needed, oldest first. In each file, the committed records
   /// end at offset `used_bytes`.
   std::vector<WalFileUse> extent() const { return {used_.begin(), used_.end()}; }
+  /// Returns how many of the appended records extent() covers.
+  std::uint64_t written_records() const { return written_records_; }
+  /// Returns the value of written_records() from which extent() covers every record that has
+  /// committed so far. It is higher than the current one only because of `write_behind`.
+  std::uint64_t committed_records() const { return std::max(written_records_, early_records_); }
   /// Returns the shards that keep the oldest file from being recycled, because they still need its
   /// records. Returns an empty list if that file is still being written.
   std::vector<ShardId> pinning() const;
@@ -139,6 +145,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   struct Report {
     std::vector<WalFileProgress> progress;
     std::uint64_t handovers = 0;
+    std::uint64_t records = 0;
     std::uint64_t bytes = 0;
     Duration took{0};
   };
@@ -209,6 +216,9 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   std::uint64_t queued_bytes_ = 0;  // total encoded size of the records in `queued_`
   std::size_t unwritten_ = 0;       // how many of `queued_` have already committed
   TimePoint write_due_{};           // when those must be written
+  std::uint64_t appended_records_ = 0;
+  std::uint64_t written_records_ = 0;
+  std::uint64_t early_records_ = 0;  // `appended_records_` at the last commit before a write
   /// True if flush() was postponed because the WAL thread was behind. poll() retries it.
   bool flush_wanted_ = false;
   /// The number of bytes that the reactor is waiting for the WAL thread to write.

@@ -221,9 +221,8 @@ TEST(Backup, RestoresAWholeClusterAfterMovesAndAHandover) {
   EXPECT_FALSE(fs::exists(data + "/n2"));
 }
 
-TEST(Backup, WaitsForMovesAndFailsIfAShardMovesMeanwhile) {
-  // The backup is limited to 64 KiB/s after its first megabyte, so the move overtakes it.
-  TestCluster cluster(small_files(1, "64KiB"));
+TEST(Backup, WaitsForMoves) {
+  TestCluster cluster(small_files(1));
   cluster.start_all();
   Connection connection = connect(cluster);
   ASSERT_NO_FATAL_FAILURE(fill(connection));
@@ -242,12 +241,100 @@ TEST(Backup, WaitsForMovesAndFailsIfAShardMovesMeanwhile) {
   change.Clear();
   change.add_cancel_move(shard);
   ASSERT_TRUE(change_cluster(connection.admin(), change));
-  ASSERT_TRUE(backup.wait_for_stdout("backup of node n2")) << backup.stderr_text();
-  ASSERT_TRUE(cluster.move_shard(shard, "n2"));
-  EXPECT_EQ(backup.wait(kLong), 1);
-  EXPECT_TRUE(backup.wait_for_stderr("moved to node n2")) << backup.stderr_text();
-  EXPECT_TRUE(eventually([&] { return !fs::exists(target + "/n1"); }));
-  EXPECT_EQ(segue({"restore", target, cluster.directory() + "/restored"}).code, 1);
+  EXPECT_EQ(backup.wait(kLong), 0) << backup.stderr_text();
+}
+
+/// Sends the requests of `segue backup --online` one by one.
+class BackupInSteps : public testing::Test {
+ protected:
+  static constexpr std::uint64_t kId = 7;
+
+  void SetUp() override {
+    cluster_.start_all();
+    connection_.emplace(connect(cluster_));
+    for (const char* const queue : kQueues) {
+      queue_on_[cluster_.node_of(admin().declare_queue(queue).value().shard)] = queue;
+    }
+    ASSERT_EQ(queue_on_.size(), 2u);
+    ASSERT_NO_FATAL_FAILURE(send_to(queue_on_["n1"]));
+    for (const char* const node : {"n1", "n2"}) {
+      ASSERT_TRUE(ask(node, v1::NodeBackup::ACTION_PREPARE));
+    }
+    ASSERT_TRUE(eventually([&] {
+      const bool first_waits = state("n1").waiting();
+      return state("n2").waiting() && first_waits;
+    }));
+  }
+
+  Admin& admin() { return connection_->admin(); }
+  std::string target() const { return cluster_.directory() + "/backup"; }
+
+  Result<v1::Reply> ask(const std::string& node, v1::NodeBackup::Action action,
+                        std::uint64_t id = kId) {
+    v1::Request request;
+    request.mutable_node_backup()->set_node(node);
+    request.mutable_node_backup()->set_action(action);
+    request.mutable_node_backup()->set_target(target() + "/" + node);
+    request.mutable_node_backup()->set_id(id);
+    return call(admin(), request);
+  }
+  v1::NodeBackupOk state(const std::string& node, std::uint64_t id = kId) {
+    return ask(node, v1::NodeBackup::ACTION_STATUS, id).value().node_backup_ok();
+  }
+  void snapshot(const std::string& node) {
+    ASSERT_TRUE(ask(node, v1::NodeBackup::ACTION_SNAPSHOT));
+    ASSERT_TRUE(eventually([&] { return state(node).waiting(); }));
+  }
+  void send_to(const std::string& queue) {
+    ASSERT_TRUE(connection_->publisher().publish(PreparedHeader::to_queue(queue), body(0)));
+    ASSERT_TRUE(connection_->publisher().wait_for_confirms(kLong));
+  }
+
+  TestCluster cluster_{small_files(2)};
+  std::optional<Connection> connection_;
+  std::map<std::string, std::string> queue_on_;
+};
+
+TEST_F(BackupInSteps, HasAMessageThatMovesBetweenTheSnapshots) {
+  // Neither a step out of order nor a request of another backup has an effect.
+  EXPECT_FALSE(ask("n1", v1::NodeBackup::ACTION_COPY));
+  EXPECT_FALSE(ask("n1", v1::NodeBackup::ACTION_HOLD, kId + 1));
+  EXPECT_TRUE(ask("n1", v1::NodeBackup::ACTION_CANCEL, kId + 1));
+  for (const char* const node : {"n1", "n2"}) ASSERT_TRUE(ask(node, v1::NodeBackup::ACTION_HOLD));
+  ASSERT_NO_FATAL_FAILURE(snapshot("n2"));
+  Consumer consumer = connection_->subscribe(queue_on_["n1"]).value();
+  const Delivery delivery = consumer.next(kLong).value();
+  ASSERT_NO_FATAL_FAILURE(send_to(queue_on_["n2"]));
+  auto acked = delivery.ack_confirmed();
+  ASSERT_TRUE(
+      eventually([&] { return admin().queue_status(queue_on_["n1"]).value().unacked == 0; }));
+  ASSERT_NO_FATAL_FAILURE(send_to(queue_on_["n1"]));  // commits after any logged ack
+  ASSERT_NO_FATAL_FAILURE(snapshot("n1"));
+  for (const char* const node : {"n1", "n2"}) ASSERT_TRUE(ask(node, v1::NodeBackup::ACTION_COPY));
+  EXPECT_TRUE(acked.get());
+  for (const char* const node : {"n1", "n2"}) {
+    ASSERT_TRUE(eventually([&] { return state(node).state() == v1::NodeBackupOk::STATE_DONE; }));
+  }
+
+  TestCluster fresh(small_files(2));
+  ASSERT_TRUE(fresh.succeeds({"restore", target(), fresh.directory() + "/data"}));
+  fresh.start_all();
+  EXPECT_EQ(connect(fresh).admin().queue_status(queue_on_["n1"]).value().ready, 2u);
+}
+
+TEST_F(BackupInSteps, NodesResumeAndCleanUpIfTheRequestsStop) {
+  ASSERT_TRUE(ask("n1", v1::NodeBackup::ACTION_HOLD));
+  ASSERT_NO_FATAL_FAILURE(snapshot("n1"));
+  ASSERT_NO_FATAL_FAILURE(ack_first(*connection_, queue_on_["n1"], 1));
+  for (const char* const node : {"n1", "n2"}) {
+    // A query without the id does not keep the backup alive.
+    ASSERT_TRUE(
+        eventually([&] { return state(node, 0).state() == v1::NodeBackupOk::STATE_FAILED; }));
+    EXPECT_FALSE(fs::exists(target() + "/" + node));
+    EXPECT_FALSE(fs::exists(cluster_.data_dir(node) + "/backup.links"));
+  }
+  EXPECT_FALSE(ask("n1", v1::NodeBackup::ACTION_COPY));
+  EXPECT_TRUE(cluster_.succeeds({"backup", "--online", target()}));
 }
 
 TEST(Backup, RefusesAClusterWithANodeDownBeforeCopyingAnything) {

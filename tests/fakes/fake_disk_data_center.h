@@ -370,6 +370,7 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
     backup_state = {BackupState::Stage::kRunning, options.target, {}, 0, 0, 0};
     return {};
   }
+  void continue_backup() override { backup_state.waiting = false; }
   void cancel_backup() override {
     if (backup_state.stage != BackupState::Stage::kRunning) return;
     backup_state.stage = BackupState::Stage::kFailed;

@@ -21,6 +21,7 @@
 #include "node/shards/delivery/queue_gets.h"
 #include "node/shards/delivery/settle_handler.h"
 #include "node/shards/delivery/subscriptions.h"
+#include "node/shards/host/backup_requests.h"
 #include "node/shards/host/host_statistics.h"
 #include "node/shards/host/key_prefix_scan.h"
 #include "node/shards/host/key_scan.h"
@@ -103,9 +104,10 @@ struct DiskBackedParts {
         indexer(disk, damage, queues, shards, clock, log),
         key_prefixes(queues, memory.shares(), clock),
         collection(disk, queues, shards, checkpointer),
-        requests({"", options.free_disk_limit, options.backup_bytes_per_second,
-                  options.backup_directory},
-                 disk, queues, shards, gets, browse, key_scan, collection, unused, tasks, output,
+        backups({"", options.free_disk_limit, options.backup_bytes_per_second,
+                 options.backup_directory},
+                context, shards),
+        requests(disk, queues, shards, gets, browse, key_scan, collection, unused, tasks, output,
                  clock),
         delivery(queues, shards, subscriptions, output, read_ahead, streams, gets, rates, clock),
         dead_letters({options.dead_letter_batch_bytes}, damage, queues, shards, memory, clock, log),
@@ -142,6 +144,7 @@ struct DiskBackedParts {
   LastValueIndexer indexer;
   KeyPrefixScan key_prefixes;
   ManualCollection collection;
+  BackupRequests backups;
   QueueRequests requests;
   Delivery delivery;
   DeadLetterForwarder dead_letters;
@@ -559,7 +562,7 @@ void MemoryDataCenter::expect_routers(std::size_t routers) {
 
 void MemoryDataCenter::set_free_disk_limit(std::uint64_t bytes) {
   parts_->gate.set_free_disk_limit(bytes);
-  parts_->open().requests.set_free_disk_limit(bytes);
+  parts_->open().backups.set_free_disk_limit(bytes);
 }
 
 void MemoryDataCenter::on_consumers_resumed(PeerId peer,
@@ -582,6 +585,7 @@ void MemoryDataCenter::on_settle(PeerId peer, const v1::PeerSettle& settle) {
 
 void MemoryDataCenter::on_queue_request(PeerId peer, const v1::QueueRequest& request) {
   if (!parts_->open().traffic.admits(peer, request)) return;
+  if (request.has_backup()) return parts_->open().backups.on_request(peer, request);
   parts_->catch_up(QueueId{request.queue_id()});
   if (parts_->open().indexer.defer_if_needed(peer, request)) return;
   parts_->open().requests.on_request(peer, request);
@@ -651,6 +655,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   // This comes second, so that repeated runs cannot keep out the checkpoints that the WAL needs.
   open.collection.on_tick();
   open.dead_letters.on_tick();
+  open.backups.on_tick();
   for (const auto& [id, shard] : open.shards.all()) {
     shard->leader.on_tick();
     shard->settler.on_tick();
@@ -721,6 +726,7 @@ std::optional<Duration> MemoryDataCenter::next_timer_in() const {
 }
 
 void MemoryDataCenter::begin_shutdown(std::function<void()> done) {
+  parts_->open().backups.abandon("the node is stopping");
   for (const auto& [id, shard] : parts_->open().shards.all()) {
     shard->settler.flush();
     shard->settler.drops().flush();

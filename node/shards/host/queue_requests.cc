@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <filesystem>
 #include <memory>
 #include <string>
 #include <utility>
@@ -28,24 +27,6 @@ constexpr std::uint64_t kPurgedPerCommit = 32'768;
 constexpr Duration kPausePerThousandMeasured = std::chrono::milliseconds(10);
 // Routers stop sending a virtual host's allowance when its limit is removed.
 constexpr Duration kAllowanceLifetime = std::chrono::seconds(5);
-
-/// Fails if the target is outside the allowed backup directory once symbolic links are resolved.
-Status check_backup_target(const storage::BackupOptions& options) {
-  if (options.allowed_below.empty()) return {};
-  std::error_code error;
-  const auto directory = std::filesystem::weakly_canonical(options.allowed_below, error);
-  const auto target = std::filesystem::weakly_canonical(options.target, error);
-  if (error) {
-    return Status(Code::kPreconditionFailed, fmt::format("cannot access backup target {}: {}",
-                                                         options.target, error.message()));
-  }
-  const auto between = target.lexically_relative(directory);
-  if (!between.empty() && *between.begin() != ".." && *between.begin() != ".") return {};
-  return Status(Code::kPreconditionFailed,
-                fmt::format("backup target {} is not inside {}; choose a path under this node's "
-                            "storage.backup_directory",
-                            options.target, options.allowed_below));
-}
 
 v1::SegmentDescription::State state_of(storage::StoredSegment::State state) {
   using State = storage::StoredSegment::State;
@@ -74,20 +55,6 @@ void fill(const storage::StoredSegment& segment, v1::SegmentDescription& descrip
   description.set_messages(segment.messages);
   description.set_valid(segment.valid);
   if (segment.expires_ms != kNever) description.set_expires_ms(segment.expires_ms);
-}
-
-v1::NodeBackupOk::State state_of(storage::BackupState::Stage stage) {
-  switch (stage) {
-    case storage::BackupState::Stage::kNone:
-      return v1::NodeBackupOk::STATE_NONE;
-    case storage::BackupState::Stage::kRunning:
-      return v1::NodeBackupOk::STATE_RUNNING;
-    case storage::BackupState::Stage::kDone:
-      return v1::NodeBackupOk::STATE_DONE;
-    case storage::BackupState::Stage::kFailed:
-      return v1::NodeBackupOk::STATE_FAILED;
-  }
-  return v1::NodeBackupOk::STATE_NONE;
 }
 
 std::uint64_t microseconds(Duration duration) {
@@ -187,8 +154,6 @@ void add_discards(const DiscardCounts& discards, v1::QueueDescription& descripti
 bool QueueRequests::answer_for_node(const v1::QueueRequest& request, v1::QueueReply& reply) {
   if (request.has_collect_garbage()) {
     collect_garbage(request.collect_garbage(), nullptr, reply);
-  } else if (request.has_backup()) {
-    backup(request.backup(), reply);
   } else if (request.has_vhost_bytes()) {
     add_vhost_bytes(request.vhost_bytes(), *reply.mutable_vhost_bytes());
   } else if (request.has_sample_queues()) {
@@ -509,41 +474,6 @@ void QueueRequests::collect_garbage(const v1::CollectGarbage& wanted, const Queu
   garbage.set_scrub_passes(disk.scrub.passes);
   garbage.set_last_scrub_ago_ms(microseconds(disk.scrub.since_last_pass) / 1000);
   garbage.set_scrub_found(disk.scrub.found);
-}
-
-void QueueRequests::backup(const v1::NodeBackup& wanted, v1::QueueReply& reply) {
-  Status result;
-  storage::BackupOptions options = backup_options_;
-  switch (wanted.action()) {
-    case v1::NodeBackup::ACTION_STATUS:
-      break;
-    case v1::NodeBackup::ACTION_START:
-      options.target = wanted.target();
-      options.id = wanted.id();
-      result = check_backup_target(options);
-      if (result) result = disk_.begin_backup(std::move(options));
-      break;
-    case v1::NodeBackup::ACTION_CANCEL:
-      disk_.cancel_backup();
-      break;
-    default:
-      result = Status(Code::kNotImplemented, "this node does not support the backup action");
-  }
-  if (!result.is_ok()) *reply.mutable_error() = status_error(result, wanted.target());
-  const storage::BackupState state = disk_.backup();
-  v1::NodeBackupOk& report = *reply.mutable_backup();
-  report.set_state(state_of(state.stage));
-  report.set_target(state.target);
-  if (!state.failure.is_ok()) {
-    // An unusable backup directory is the requester's mistake, so do not report it as an error in
-    // the node's configuration.
-    const Code code = state.failure.code() == Code::kInvalidConfig ? Code::kPreconditionFailed
-                                                                   : state.failure.code();
-    *report.mutable_failure() = status_error(Status(code, state.failure.message()), state.target);
-  }
-  report.set_files(state.files);
-  report.set_copied_bytes(state.copied_bytes);
-  report.set_total_bytes(state.total_bytes);
 }
 
 void QueueRequests::add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes) {

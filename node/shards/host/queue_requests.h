@@ -19,18 +19,16 @@
 namespace segue::node {
 
 /// Handles requests about a single queue, such as get, browse, purge and status. Also handles
-/// node-wide requests: garbage collection, backup, virtual host sizes, samples and traces. Reactor
-/// thread only.
+/// node-wide requests: garbage collection, virtual host sizes, samples and traces. Reactor thread
+/// only.
 class QueueRequests {
  public:
-  /// `backup` holds the options for all backups. Its target directory is ignored, because each
-  /// backup request names its own. The references must outlive this object.
-  QueueRequests(const storage::BackupOptions& backup, storage::DiskDataCenter& disk,
-                QueueTable& queues, ShardTable& shards, QueueGets& gets, QueueBrowse& browse,
-                const KeyScan& key_scan, ManualCollection& collection, UnusedQueues& unused,
-                IncrementalTaskQueue& tasks, PeerOutput& output, const LoopTime& clock)
-      : backup_options_(backup),
-        disk_(disk),
+  /// The references must outlive this object.
+  QueueRequests(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards,
+                QueueGets& gets, QueueBrowse& browse, const KeyScan& key_scan,
+                ManualCollection& collection, UnusedQueues& unused, IncrementalTaskQueue& tasks,
+                PeerOutput& output, const LoopTime& clock)
+      : disk_(disk),
         queues_(queues),
         shards_(shards),
         gets_(gets),
@@ -41,9 +39,6 @@ class QueueRequests {
         tasks_(tasks),
         output_(output),
         clock_(clock) {}
-
-  /// Sets the disk space that later backups leave free.
-  void set_free_disk_limit(std::uint64_t bytes) { backup_options_.keep_free = bytes; }
 
   void on_request(PeerId peer, const v1::QueueRequest& request);
   /// Sets the source of the effective settings shown in a queue's status. It must outlive this
@@ -65,11 +60,9 @@ class QueueRequests {
                      v1::QueueReply& reply) const;
   /// Acts on the entire node if `queue` is null.
   void collect_garbage(const v1::CollectGarbage& wanted, const Queue* queue, v1::QueueReply& reply);
-  void backup(const v1::NodeBackup& wanted, v1::QueueReply& reply);
   void add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes);
   void describe(const Queue& queue, v1::QueueDescription& description) const;
 
-  storage::BackupOptions backup_options_;
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;
   ShardTable& shards_;

@@ -241,6 +241,7 @@ Result<v1::ShardHandover> ShardRoles::seal(ShardId id, const SealCommand& seal) 
   Shard& shard = parts_.shards.at(id);
   SEGUE_CHECK(shard.state.serving() && shard.leader.has_listener());
   parts_.tasks.finish_all();
+  parts_.context.holds_removals = false;
   shard.settler.flush();
   if (shard.settler.has_unflushed()) {
     return Status(Code::kNoSpace,
@@ -291,6 +292,7 @@ std::optional<v1::ShardHandover> ShardRoles::pause(ShardId id) {
   // messages.
   shard.state.log_transient(true);
   parts_.tasks.finish_all();
+  parts_.context.holds_removals = false;
   shard.settler.flush();
   v1::ShardHandover handover = stop_serving(shard);
   if (!shard.settler.has_unflushed()) return handover;

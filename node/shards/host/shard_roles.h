@@ -31,7 +31,7 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
  public:
   /// The references must outlive this object.
   struct Parts {
-    const ShardContext& context;
+    ShardContext& context;
     ShardTable& shards;
     DamageDetector& damage;
     IncrementalTaskQueue& tasks;

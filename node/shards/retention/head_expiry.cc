@@ -30,8 +30,8 @@ void HeadExpiry::end_iteration() {
 std::size_t HeadExpiry::expire(Lane& lane) {
   if (lane.parent != nullptr && lane.parent->expects_grant()) {
     // A message with a TTL of 0 has not had its chance of delivery yet.
-    constexpr std::int64_t kRetryMs = 5;
-    queues_.head_timers().fire_by(lane, clock_.wall_ms + kRetryMs);
+    constexpr std::int64_t kHeadRetryMs = 5;
+    queues_.head_timers().fire_by(lane, clock_.wall_ms + kHeadRetryMs);
     return 0;
   }
   LaneMessages& messages = lane.messages;

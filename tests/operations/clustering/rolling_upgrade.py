@@ -52,7 +52,8 @@ def wait_until_healthy(cluster):
 def test_a_rolling_upgrade_keeps_serving_and_loses_nothing(load, order, tmp_path):
     cluster = load.cluster
     wait_until_healthy(cluster)
-    cluster.segue("backup", "--online", tmp_path / "backup")
+    subprocess.run([OLD / "segue", "backup", "--online", tmp_path / "backup", "--router", cluster.endpoint()],
+                   check=True, timeout=TIMEOUT)
     for name in order:
         subprocess.run([*cluster.command(name), "--check"], check=True, timeout=TIMEOUT)
 

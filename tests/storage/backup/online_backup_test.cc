@@ -178,6 +178,26 @@ TEST(OnlineBackup, CleansUpAfterAFailureWithoutAffectingTheNode) {
   }
 }
 
+TEST(OnlineBackup, StopsIfOthersUseUpTheFreeSpace) {
+  FaultyFileSystem files;
+  Workload workload(1);
+  ModelNode node(files);
+  workload.run(node, 60);
+  BackupOptions options = fast();
+  options.keep_free = 1ull << 30;
+  options.waits = true;
+  ASSERT_TRUE(node.disk().begin_backup(options));
+  for (int wait = 0; wait < 2; ++wait) {
+    workload.run(node, 20);
+    ASSERT_TRUE(node.disk().backup().waiting);
+    files.set_capacity(options.keep_free);
+    node.disk().continue_backup();
+  }
+  run_until_finished(workload, node);
+  EXPECT_EQ(node.disk().backup().failure.code(), Code::kNoSpace);
+  EXPECT_FALSE(files.exists("/backup"));
+}
+
 TEST(OnlineBackup, RejectsInvalidTargets) {
   FaultyFileSystem files;
   Workload workload(1);

@@ -112,6 +112,14 @@ TEST_F(WalWriteBehindTest, ALaterFlushWritesThem) {
   EXPECT_EQ(survivors_of_a_kill(), 2u);
 }
 
+TEST_F(WalWriteBehindTest, ABackupCanTellWhenTheyAreWritten) {
+  EXPECT_EQ(wal_.wal->committed_records(), 2u);
+  EXPECT_EQ(wal_.wal->written_records(), 0u);
+  clock_.advance(std::chrono::milliseconds(10));
+  wal_.wal->flush();
+  EXPECT_EQ(wal_.wal->written_records(), 2u);
+}
+
 TEST_F(WalWriteBehindTest, AnyOtherRecordWritesThem) {
   ASSERT_TRUE(wal_.write(WalHarness::record(2, 1, "body", /*sync=*/false)));
   EXPECT_EQ(survivors_of_a_kill(), 2u);
