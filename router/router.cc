@@ -98,7 +98,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         usage(catalog, nodes, node_requests, time),
         publish({config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
                  catalog, sessions, budget, time, audit, log},
-                usage, routes),
+                usage, routes, shares.held_publish_bytes()),
         delivery(config.limits, shares.partition_subscriptions(), config.timeouts.request, catalog,
                  routes, sessions, node_requests, delivery_memory, time, log),
         memory(shares, config.timeouts.shard_unavailable_timeout, sessions, delivery,
@@ -502,7 +502,7 @@ void Router::on_tick() {
   components_->routes.on_tick();
   components_->catalog_requests.on_tick();
   components_->node_requests.on_tick();
-  components_->publish.shards().on_tick();
+  components_->publish.on_tick();
   components_->delivery.on_tick();
   components_->exclusive.on_tick();
   components_->departed.on_tick();
@@ -604,7 +604,7 @@ std::uint64_t Router::close_sessions() {
   update_time();
   const Status reason =
       with_cause(Status(Code::kConnectionForced, kShutdownReason), Cause::ROUTER_SHUTDOWN);
-  std::uint64_t unconfirmed = 0;
+  std::uint64_t unconfirmed = components_->publish.held().messages();
   components_->sessions.for_each([&](Session& session) {
     if (session.is_leaving()) return;
     unconfirmed += session.ledger()->unconfirmed();

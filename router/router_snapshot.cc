@@ -31,6 +31,11 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
       .add(publishes.rejected);
   report_.gauge("segue_router_unconfirmed_messages", "Messages that await a confirm or rejection.")
       .add(publish.unconfirmed());
+  report_.gauge("segue_router_held_messages", "Messages with MQTT's QoS 0 that wait to be stored.")
+      .add(publish.held().messages());
+  report_.counter("segue_router_dropped_copies_total", "Copies of messages that waited in vain.")
+      .add(publish.shards().dropped_copies(), {{"reason", "node_down"}})
+      .add(publishes.orphaned, {{"reason", "qos0_refused"}});
   report_.histogram("segue_router_confirm_duration_seconds",
                     "The time from receiving a message until its node has stored it.",
                     publish.confirms().confirm_times());

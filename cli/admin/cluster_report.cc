@@ -17,6 +17,7 @@
 #include "common/json/objects/cluster_json.h"
 #include "common/json/writer/json_output.h"
 #include "common/monitoring/cluster_health.h"
+#include "common/proto_helpers/throttle.h"
 
 namespace segue::cli {
 
@@ -352,6 +353,70 @@ std::string blocked_shards(const v1::ClusterStatusOk& cluster) {
   return out;
 }
 
+/// Returns why publishes wait, and how to let them through.
+std::string wait_cause(const v1::ClusterStatusOk& cluster, const v1::BlockedSessions& blocked) {
+  const std::string node = printable(blocked.cause().node());
+  const bool awaits_catalog = blocked.cause().reason() == v1::THROTTLE_CATALOG_UNAVAILABLE;
+  if (blocked.cause().reason() == v1::THROTTLE_VHOST_QUOTA) {
+    return fmt::format("virtual host {} is full. Consume its messages, or raise its max_bytes.",
+                       in_quotes(blocked.vhost()));
+  }
+  if (blocked.cause().reason() == v1::THROTTLE_DISK_ALARM)
+    return fmt::format("node {} is short of disk space.", node);
+  if (blocked.cause().reason() == v1::THROTTLE_MEMORY_ALARM)
+    return fmt::format("node {} is short of memory.", node);
+  const v1::NodeDescription* const awaited =
+      find_node(cluster, awaits_catalog ? cluster.catalog_leader() : blocked.cause().node());
+  if (awaited == nullptr || awaited->connected()) {
+    return awaits_catalog ? "their router cannot reach the catalog leader."
+                          : "their router cannot reach a shard.";
+  }
+  const std::string down = fmt::format("node {} is down.", printable(awaited->id()));
+  if (std::ranges::any_of(cluster.shards(), has_replicas)) return down;
+  return fmt::format(
+      "{} Start it. If its data is gone for good, first run `segue-node --config cluster.yaml "
+      "--id {} --accept-data-loss` on its machine or the replacement.",
+      down, printable(awaited->id()));
+}
+
+/// Returns a line for each cause that keeps publishes waiting in the routers.
+std::string waiting_publishes(const v1::ClusterStatusOk& cluster) {
+  std::map<std::string, std::uint64_t> connections;  // by cause
+  std::uint64_t held = 0;
+  for (const v1::RouterDescription& router : cluster.routers()) {
+    held += router.held_messages();
+    for (const v1::BlockedSessions& blocked : router.blocked_sessions())
+      connections[wait_cause(cluster, blocked)] += blocked.count();
+  }
+  std::string out;
+  if (held > 0) {
+    out += fmt::format(
+        "\nThe routers hold {} with MQTT's QoS 0 for a node that is down or blocked, or for a full "
+        "virtual host.",
+        counted(held, "message"));
+  }
+  for (const auto& [cause, count] : connections)
+    out += fmt::format("\nPublishes wait on {}, because {}", counted(count, "connection"), cause);
+  if (connections.empty()) return out;
+  return out +
+         "\nTo end the wait now and drop the waiting messages, run `segue connection close "
+         "--blocked`.";
+}
+
+std::string blocked_sessions_json(const v1::ClusterStatusOk& cluster) {
+  JsonWriter json;
+  json.begin_array();
+  for (const v1::RouterDescription& router : cluster.routers()) {
+    for (const v1::BlockedSessions& blocked : router.blocked_sessions()) {
+      json.begin_object().field("router", router.id());
+      json.field("reason", throttle_name(blocked.cause().reason()));
+      json.field("node", blocked.cause().node()).field("vhost", blocked.vhost());
+      json.field("connections", blocked.count()).end_object();
+    }
+  }
+  return json.end_array().take();
+}
+
 // Returns the warnings that `segue status` prints below the node table: nodes and shards that block
 // publishes, damaged messages and degraded replication.
 std::string reasons(const v1::ClusterStatusOk& cluster) {
@@ -431,6 +496,7 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
     if (const std::string problem = set_aside_problem(node); !problem.empty())
       out += fmt::format("\nNode {}: {}", printable(node.id()), printable(problem));
   }
+  out += waiting_publishes(cluster);
   return out.empty() ? out : out + "\n";
 }
 
@@ -482,6 +548,7 @@ std::string cluster_json(const v1::ClusterStatusOk& cluster) {
   json.field("catalog_index", cluster.catalog_index());
   json.field("catalog_leader", cluster.catalog_leader());
   json.field("catalog_available", cluster.catalog_available());
+  json.key("blocked_connections").raw(blocked_sessions_json(cluster));
   json.key("routers").raw(json_array(cluster.routers(), router_json));
   json.key("nodes").raw(nodes_json(cluster));
   return json.key("shards").raw(json_array(cluster.shards(), shard_json)).end_object().take() +

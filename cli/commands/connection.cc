@@ -230,33 +230,64 @@ class ConnectionShow final : public ConnectionCommand {
 
 class ConnectionClose final : public ConnectionCommand {
  public:
-  Status check(const OptionTable& /*options*/) override { return number_of(id_).status(); }
+  Status check(const OptionTable& /*options*/) override {
+    if (id_.empty() != blocked_) return usage_error("specify either ID or --blocked");
+    return blocked_ ? Status() : number_of(id_).status();
+  }
 
  protected:
   void declare_options(OptionTable& options) override {
-    options.positional(id_, {"ID", "the connection's id, such as r1/17, or its session id"});
+    options.positional(id_, {"ID", "the connection's id, such as r1/17, or its session id", false});
+    options.flag(blocked_, {"blocked", 0, "", "close every connection whose publishes wait"});
     options.text(reason_, {"reason", 0, "TEXT", "an explanation for the client, up to 200 bytes"});
     declare_json(options, "print the outcome as JSON");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
+    if (blocked_) return close_blocked(console, connection);
     std::uint64_t id = 0;
     if (const int code = resolve(console, connection, id_, id); code != kExitOk) return code;
-    v1::Request request;
-    request.mutable_close_session()->set_session(id);
-    request.mutable_close_session()->set_reason(reason_);
     const client::Result<v1::Reply> closed =
         is_own(connection, id)
             ? client::Error{client::ErrorCode::kNotFound, {}, "it does not exist"}
-            : call(connection.admin(), request);
+            : close(connection, id);
     if (!closed) return report(console, "close connection " + id_, closed.error());
     print_outcome(console, json_, "connection", json_ ? std::to_string(id) : id_, "closed");
     return kExitOk;
   }
 
  private:
+  client::Result<v1::Reply> close(client::Connection& connection, std::uint64_t id) const {
+    v1::Request request;
+    request.mutable_close_session()->set_session(id);
+    request.mutable_close_session()->set_reason(reason_);
+    return call(connection.admin(), request);
+  }
+
+  int close_blocked(Console& console, client::Connection& connection) {
+    std::vector<v1::SessionDescription> blocked;
+    const auto add = [&](const v1::SessionDescription& session) {
+      if (is_blocking(session.throttle()) && session.unconfirmed() > 0) blocked.push_back(session);
+      return Status();
+    };
+    int code = list(
+        console, connection, "list the connections",
+        [&](RequestSender& sender) { return each_session(sender, {}, add); }, [] { return ""; });
+    for (const v1::SessionDescription& session : blocked) {
+      const std::string id = json_ ? std::to_string(session.id()) : connection_id(session);
+      if (const client::Result<v1::Reply> closed = close(connection, session.id())) {
+        print_outcome(console, json_, "connection", id, "closed");
+      } else if (closed.error().code != client::ErrorCode::kNotFound) {
+        code = report(console, "close connection " + id, closed.error());
+      }
+    }
+    if (blocked.empty() && code == kExitOk) console.note("segue: no connection is blocked");
+    return code;
+  }
+
   std::string id_;
   std::string reason_;
+  bool blocked_ = false;
 };
 
 class PublisherList final : public ClientsCommand {
@@ -380,8 +411,11 @@ std::vector<CommandEntry> connection_commands() {
        "Requeues the connection's unacknowledged messages and deletes its exclusive queues. "
        "Most clients reconnect immediately; to keep one out, change its password or revoke its "
        "permissions.\n\n"
-       "Example:\n"
-       "  segue connection close r1/17 --reason 'stuck consumer'\n",
+       "Its waiting publishes are dropped. A client that publishes again is blocked again, until "
+       "you remove the cause that `segue status` names.\n\n"
+       "Examples:\n"
+       "  segue connection close r1/17 --reason 'stuck consumer'\n"
+       "  segue connection close --blocked\n",
        make_command<ConnectionClose>},
       {"consumer list", "list consumers",
        std::string("Lists the consumers in all virtual hosts, or those of one queue.\n\n") +

@@ -12,6 +12,7 @@
 
 #include <array>
 #include <cstddef>
+#include <string>
 #include <string_view>
 
 namespace segue {
@@ -27,7 +28,12 @@ inline constexpr std::size_t kFenceKeyBytes =
 enum class FenceScope : char { kAllUsers = 'a', kOwnUser = 'u' };
 
 /// Follows the key in a producer id, and is followed by text that makes the id unique.
-enum class FencedProducer : char { kMessages = 'm', kWill = 'w', kSessionRecord = 'r' };
+enum class FencedProducer : char {
+  kMessages = 'm',
+  kHeldMessages = 'h',
+  kWill = 'w',
+  kSessionRecord = 'r',
+};
 
 /// Returns true if `id` is a fence key, or a producer id that starts with one.
 inline bool is_fenced(std::string_view id) {
@@ -42,6 +48,14 @@ inline std::array<std::string_view, 2> fence_names(std::string_view id) {
 /// Returns the name whose epoch the connection raises. Requires is_fenced(id).
 inline std::string_view raised_fence_name(std::string_view id) {
   return fence_names(id)[FenceScope{id[kFenceKeyBytes - 1]} == FenceScope::kAllUsers ? 0 : 1];
+}
+
+/// Returns the id for the messages of the producer `id` that a router holds. Unless it
+/// `keeps_fence`, a newer connection does not stop them. Requires a fenced producer id.
+inline std::string held_producer_id(std::string id, bool keeps_fence) {
+  id.at(kFenceKeyBytes) = static_cast<char>(FencedProducer::kHeldMessages);
+  if (!keeps_fence) id.replace(0, kFencePrefix.size(), std::string_view("\0q0\0", 4));
+  return id;
 }
 
 /// Returns true for a small write of an MQTT session's record. Neither an alarm nor a quota blocks

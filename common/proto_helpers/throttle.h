@@ -26,10 +26,15 @@ inline std::string throttle_name(v1::ThrottleReason reason) {
   return enum_text(v1::ThrottleReason_Name(reason));
 }
 
+/// Returns true if publishes cannot be stored at present, and are not only slowed down.
+inline bool is_blocking(const v1::Throttle& throttle) {
+  return throttle.reason() >= v1::THROTTLE_SHARD_UNAVAILABLE;
+}
+
 /// Returns RabbitMQ's name for the state of a connection with this throttle.
 inline const char* connection_state(const v1::Throttle& throttle) {
   if (throttle.reason() == v1::THROTTLE_NONE) return "running";
-  return throttle.reason() < v1::THROTTLE_SHARD_UNAVAILABLE ? "flow" : "blocked";
+  return is_blocking(throttle) ? "blocked" : "flow";
 }
 
 }  // namespace segue

@@ -28,6 +28,8 @@ struct MemoryShares {
   std::uint64_t api_bytes() const { return limit / 4; }
   /// The memory for the wills of MQTT clients that have disconnected.
   std::uint64_t will_bytes() const { return limit / 8; }
+  /// The memory for the messages with MQTT's QoS 0 that wait without their sessions.
+  std::uint64_t held_publish_bytes() const { return limit / 8; }
   /// The number of MQTT connections whose epochs are remembered after they have ended. Each takes
   /// about 128 bytes.
   std::uint64_t ended_connections() const { return limit / (32 << 10); }

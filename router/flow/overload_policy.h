@@ -11,7 +11,7 @@
 
 namespace segue::router {
 
-/// What a connection knows about its publishes that wait for space on a disk or in a virtual host.
+/// What a connection knows about the publishes that block it. See PublishLedger::is_blocked().
 struct Blockage {
   /// Since when the client has held deliveries that it cannot settle, because its acknowledgements
   /// wait behind those publishes.
@@ -29,7 +29,7 @@ struct SessionLoad {
   std::uint64_t own_bytes = 0;
   std::uint64_t shared_bytes = 0;  // see Session::shared_bytes()
   bool is_lightweight = false;     // see Dialect
-  /// Set while its publishes wait for space.
+  /// Set while its publishes block it.
   std::optional<TimePoint> blocked_since = {};
   Blockage blockage = {};
   /// The part of its memory for which deliveries to other sessions wait.

@@ -49,10 +49,10 @@ void send_window(Session& session, std::uint64_t memory_bytes, std::uint64_t max
 std::string text_of(Closure::Reason reason, std::uint64_t bytes) {
   switch (reason) {
     case Closure::Reason::kCannotSettle:
-      return "the connection's publishes wait for space, so it cannot acknowledge its deliveries; "
+      return "the connection's publishes are blocked, so it cannot acknowledge its deliveries; "
              "publish and consume on separate connections";
     case Closure::Reason::kAbandoned:
-      return "the connection ended while it waited for space";
+      return "the connection ended while it was blocked";
     case Closure::Reason::kStoppedReading:
       return fmt::format(
           "the client has read nothing for {} s, while other clients wait for the "
@@ -62,8 +62,8 @@ std::string text_of(Closure::Reason reason, std::uint64_t bytes) {
       return "less than a tenth of the client's message has arrived in 30 s, while other clients "
              "wait for its memory";
     case Closure::Reason::kTooManyBlocked:
-      return "too many publishers are waiting for space at this router; free some space, or use "
-             "publisher confirms";
+      return "too many publishers are blocked at this router; see `segue status` for the cause, "
+             "or use publisher confirms";
     case Closure::Reason::kTooManySessions:
       return "the router is short of memory for its sessions; use another, or raise its "
              "memory_limit";

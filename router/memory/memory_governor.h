@@ -80,7 +80,7 @@ class MemoryGovernor {
   void send_windows(const std::vector<Session*>& publishers);
   /// Returns the memory that the sessions may hold before the largest are closed.
   std::uint64_t ceiling() const;
-  /// Closes sessions, if necessary. `has_blocked` is true if any publisher waits for space.
+  /// Closes sessions, if necessary. `has_blocked` is true if any publisher is blocked.
   void enforce_limits(std::uint64_t excess_sessions, bool has_blocked);
   /// Returns how many lightweight sessions must go to free the memory that no session reports, such
   /// as the buffers of TLS.

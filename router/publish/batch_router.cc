@@ -90,9 +90,21 @@ std::optional<v1::Error> BatchRouter::check_header(const Session& session,
   return bad_property(header.properties());
 }
 
+bool BatchRouter::is_current(std::int64_t wall_ms) const {
+  // The wall clock may have been set back since.
+  return context_.catalog.complete() &&
+         context_.catalog.was_current_at(std::min(wall_ms, context_.time.wall_ms));
+}
+
+void BatchRouter::on_tick() {
+  if (is_current(context_.time.wall_ms)) current_at_ = context_.time.now;
+}
+
 bool BatchRouter::awaits_catalog(const ReceivedBatch& received) const {
-  return context_.catalog.complete() && !context_.catalog.was_current_at(received.time.wall_ms) &&
-         context_.time.now < received.time.now + context_.timeout;
+  if (is_current(received.time.wall_ms)) return false;
+  if (received.when_stalled == WhenStalled::kBlock) return true;
+  if (may_be_held(received.when_stalled)) return context_.time.now < current_at_ + context_.timeout;
+  return context_.catalog.complete() && context_.time.now < received.time.now + context_.timeout;
 }
 
 Result<Step> BatchRouter::route(IncomingBatch& incoming) {
@@ -120,9 +132,10 @@ Result<Step> BatchRouter::route(IncomingBatch& incoming) {
 
 void BatchRouter::begin(IncomingBatch& incoming) const {
   incoming.phase = IncomingBatch::Phase::kRouting;
-  incoming.catalog_current = context_.catalog.complete() &&
-                             context_.catalog.was_current_at(incoming.received.time.wall_ms);
   incoming.may_defer = awaits_catalog(incoming.received);
+  // A batch must be routed before it can be held, so in the end it takes the known bindings.
+  incoming.catalog_current = is_current(incoming.received.time.wall_ms) ||
+                             (may_be_held(incoming.received.when_stalled) && !incoming.may_defer);
   if (const std::vector<bool>& selected = incoming.received.selected; !selected.empty()) {
     incoming.used_headers.resize(incoming.batch->distinct_headers().size());
     for (std::uint32_t i = 0; i < selected.size(); ++i) {
@@ -243,7 +256,9 @@ std::shared_ptr<const Route> BatchRouter::refusal_of(IncomingBatch& incoming,
   // through the default exchange to a known queue.
   if (!incoming.catalog_current && (!header.exchange.empty() || header.route->targets.empty())) {
     incoming.needs_current_catalog = true;
-    incoming.session.ledger()->report_throttle(v1::THROTTLE_CATALOG_UNAVAILABLE, context_.time.now);
+    if (!may_be_held(incoming.received.when_stalled))
+      incoming.session.ledger()->report_throttle(v1::THROTTLE_CATALOG_UNAVAILABLE,
+                                                 context_.time.now);
     auto unknown = std::make_shared<Route>();
     unknown->status =
         CatalogView::maybe_missing("no route through exchange " + in_quotes(header.exchange));
@@ -308,7 +323,8 @@ void BatchRouter::report_routes(const IncomingBatch& incoming) {
   traces_.examine(session.identity().vhost, *incoming.batch, 0, count, {},
                   [&](TraceTable::Entry& trace, std::uint32_t index, v1::TraceEvent& event) {
                     const HeaderRoute& header = incoming.header_of(index);
-                    if (incoming.received.waits_for_space && !incoming.received.includes(index))
+                    if (incoming.received.when_stalled == WhenStalled::kBlock &&
+                        !incoming.received.includes(index))
                       return;
                     // An MQTT session uses the default exchange only for the internal queues. The
                     // exchange of an unused header is empty too.

@@ -26,8 +26,11 @@ class BatchRouter {
   /// Counts and traces a batch whose routes are known.
   void report_routes(const IncomingBatch& incoming);
   TraceTable& traces() { return traces_; }
+  void on_tick();
 
  private:
+  /// Returns true if the catalog has every change that was complete at the time `wall_ms`.
+  bool is_current(std::int64_t wall_ms) const;
   void begin(IncomingBatch& incoming) const;
   Result<Step> read_headers(IncomingBatch& incoming);
   /// Routes parsed_header_, unless header.route is already set. Returns kRetryLater if the budget
@@ -47,6 +50,7 @@ class BatchRouter {
   const PublishQuota& quota_;
   PublishStats& stats_;
   TraceTable traces_;
+  TimePoint current_at_ = context_.time.now;  // when the catalog was last known to be current
   const std::shared_ptr<const Route> no_route_ = std::make_shared<Route>();
   v1::MessageHeader parsed_header_;  // reused to avoid allocations
 };

@@ -336,7 +336,7 @@ void BatchSubmitter::submit(IncomingBatch& incoming, Part whole) {
   publish->required_index = part.required_index;
   publish->ledger = ledger;
   publish->received_at = context_.time.now;
-  publish->waits_for_space = incoming.received.waits_for_space;
+  publish->when_stalled = incoming.received.when_stalled;
   publish->cost = publish->bodies.size() + kMessageCost * publish->count;
   const std::uint64_t header_bytes =
       wire.batch().size() + part.positions.size() * sizeof(part.positions[0]);
@@ -360,6 +360,7 @@ void BatchSubmitter::submit(IncomingBatch& incoming, Part whole) {
   }
   publish->positions = std::move(part.positions);
   publish->memory = ledger->charge_batch(header_bytes, overhead);
+  if (incoming.is_held) return quota_.hold(std::move(publish));
   partitions_.submit(std::move(publish));
 }
 

@@ -4,6 +4,7 @@
 #include "router/publish/incoming_batch.h"
 #include "router/publish/partition_router.h"
 #include "router/publish/publish_confirms.h"
+#include "router/publish/publish_quota.h"
 #include "router/publish/publish_stats.h"
 
 namespace segue::router {
@@ -12,9 +13,13 @@ namespace segue::router {
 /// messages and confirms the unroutable ones immediately. Not thread-safe.
 class BatchSubmitter {
  public:
-  BatchSubmitter(const PublishContext& context, PartitionRouter& partitions,
+  BatchSubmitter(const PublishContext& context, PartitionRouter& partitions, PublishQuota& quota,
                  PublishConfirms& confirms, PublishStats& stats)
-      : context_(context), partitions_(partitions), confirms_(confirms), stats_(stats) {}
+      : context_(context),
+        partitions_(partitions),
+        quota_(quota),
+        confirms_(confirms),
+        stats_(stats) {}
 
   /// Decides how to split the batch. Rejects it and returns false if that takes too much memory.
   bool prepare(IncomingBatch& incoming);
@@ -40,6 +45,7 @@ class BatchSubmitter {
 
   const PublishContext& context_;
   PartitionRouter& partitions_;
+  PublishQuota& quota_;
   PublishConfirms& confirms_;
   PublishStats& stats_;
   HeaderWindow header_window_{context_.time};

@@ -16,9 +16,8 @@ namespace segue::router {
 struct PublishOptions {
   /// See v1::ShardPublish.
   bool skips_sync = false;
-  /// True if the client does not learn the outcome, and so could not repeat a rejected message. The
-  /// batch then waits for as long as a disk is full, and for a while if its virtual host is full.
-  bool waits_for_space = false;
+  /// Must not be kReject if the client does not learn the outcome.
+  WhenStalled when_stalled = WhenStalled::kReject;
   /// Is empty, or marks each message that is the retained copy of another one. See PublishQueues.
   std::vector<bool> retained_copies = {};
 };
@@ -30,7 +29,7 @@ struct ReceivedBatch {
   std::uint64_t settled_below;
   LoopTime time;
   bool skips_sync;
-  bool waits_for_space = false;
+  WhenStalled when_stalled = WhenStalled::kReject;
   /// If not empty, only the marked messages are routed now, and the others at another time.
   std::vector<bool> selected = {};
   /// If set, each publish that is made from the batch keeps a reference until it has its outcome.
@@ -133,6 +132,8 @@ struct IncomingBatch {
   /// The messages whose copies do not fit in max_bytes, and the reservation for the others.
   std::map<std::uint32_t, Status> over_quota = {};
   std::shared_ptr<const void> quota = {};
+  /// True if the parts go to PublishQuota::hold(), because the virtual host has no space for them.
+  bool is_held = false;
   /// True if large headers go to several queues. The parts then wait for HeaderWindow.
   bool is_paced = false;
   std::list<Part> paced_parts = {};

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/names/fence_key.h"
+#include "common/names/mqtt_names.h"
 #include "common/proto_helpers/throttle.h"
 #include "router/base/errors.h"
 
@@ -32,6 +33,15 @@ constexpr Duration kMaxPacingPause = std::chrono::seconds(1);
 constexpr Duration kUnreportedPause = std::chrono::seconds(1);
 // How often the sessions of unsent publishes are told the reason. That visits each such publish.
 constexpr Duration kThrottleReportInterval = std::chrono::milliseconds(200);
+// While HeldPublishes is full, a shard may stall for this long before messages are dropped. Until
+// then, their sessions slow down, so that a failover or a burst loses nothing.
+constexpr Duration kLosslessStall = std::chrono::seconds(5);
+
+// Returns true if the queue exists for a subscriber, whose absence must not stop its publishers.
+bool is_subscriber_queue(const v1::QueueDefinition& queue) {
+  return !queue.durable() || queue.exclusive() || queue.auto_delete() ||
+         is_mqtt_session_queue(queue.name());
+}
 
 // Returns the part of the node's window that a publish occupies. Credit ignores headers, but large
 // ones must not pile up in the socket to a slow node, where closing their session cannot free them.
@@ -61,7 +71,7 @@ v1::Error with_earlier_attempt(const PendingPublish& publish, v1::Error error) {
 }
 
 // Returns true if the client resends one of the messages after a rejection. A synced batch can also
-// have messages with MQTT's QoS 0, which are not persistent and which nobody resends.
+// repeat a retained message with QoS 0, which is not persistent and which nobody resends.
 bool will_be_resent(const PendingPublish& publish) {
   v1::MessageBatch batch;
   return publish.ledger->options().resends_in_order && !publish.wire.skips_sync() &&
@@ -81,9 +91,16 @@ const v1::Error* earlier_rejection(const PendingPublish& publish) {
 
 }  // namespace
 
-InflightPublishes::InflightPublishes(ShardRoutes& routes, Duration timeout, const LoopTime& time,
+InflightPublishes::InflightPublishes(const CatalogView& catalog, ShardRoutes& routes,
+                                     HeldPublishes& held, Duration timeout, const LoopTime& time,
                                      Listener& listener, Logger& log)
-    : routes_(routes), timeout_(timeout), time_(time), listener_(listener), log_(log) {}
+    : catalog_(catalog),
+      routes_(routes),
+      held_(held),
+      timeout_(timeout),
+      time_(time),
+      listener_(listener),
+      log_(log) {}
 
 InflightPublishes::Peer& InflightPublishes::peer_of(Node& node) {
   Peer& peer = peers_[&node];
@@ -129,6 +146,7 @@ bool InflightPublishes::available(const Backlog& backlog) const {
 
 void InflightPublishes::report_throttle(const Backlog& backlog,
                                         const PendingPublish& publish) const {
+  if (may_be_held(publish.when_stalled) && (publish.hold != nullptr || !available(backlog))) return;
   const auto report = [&](v1::ThrottleReason reason, const std::string& node = {}) {
     publish.ledger->report_throttle(reason, time_.now,
                                     node.empty() ? backlog.route->node_id : node);
@@ -145,11 +163,10 @@ bool InflightPublishes::fails_fast(const Backlog& backlog) const {
          !backlog.is_urgent;
 }
 
-bool InflightPublishes::awaits_space(const Backlog& backlog, const PendingPublish& publish) const {
-  if (!publish.waits_for_space || !backlog.route->usable()) return false;
+bool InflightPublishes::lacks_space(const Backlog& backlog) const {
+  if (!backlog.route->usable()) return false;
   // The leader of a replicated shard also refuses publishes while too many followers are full.
   return fails_fast(backlog) ||
-         (backlog.peer->was_full && backlog.peer->node->state.blocked_by() == v1::ALARM_DISK) ||
          (backlog.paused && backlog.pause_cause.reason() == v1::THROTTLE_DISK_ALARM &&
           !backlog.pause_cause.node().empty() &&
           backlog.pause_cause.node() != backlog.route->node_id);
@@ -215,7 +232,7 @@ void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
   Backlog& backlog = backlog_of(publish->shard(), is_urgent);
   const std::uint64_t batch_id = next_number_++ << kKeyBits | backlog_key(backlog.shard, is_urgent);
   publish->wire.set_batch_id(batch_id);
-  if (fails_fast(backlog) && !publish->waits_for_space) {
+  if (fails_fast(backlog) && publish->when_stalled == WhenStalled::kReject) {
     report_throttle(backlog, *publish);
     reject(*publish, refusal(backlog, *publish));
     return;
@@ -224,17 +241,23 @@ void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
   PublishLedger& ledger = *publish->ledger;
   const bool expects_more =
       ledger.pipelining.on_publish(backlog.route->node, ledger.pending > 0, time_.now);
-  ++ledger.pending;
+  if (publish->hold == nullptr) ++ledger.pending;
   PendingPublish& added = *publish;
-  backlog.pending.emplace_hint(backlog.pending.end(), batch_id, std::move(publish));
+  const auto entry =
+      backlog.pending.emplace_hint(backlog.pending.end(), batch_id, std::move(publish));
   mark_unsent(backlog, added);
   if (available(backlog)) {
     run(backlog);
     if (expects_more && added.sent && added.count == 1 && !added.wire.skips_sync())
       backlog.peer->node->outbox.defer_until(time_.now + PipeliningDetector::kMaxGap);
-  } else {
-    if (awaits_space(backlog, added)) ledger.report_blocked(time_.now);
+    return;
+  }
+  added.waiting_since = time_.now;
+  track_stall(backlog);
+  if (keep_waiting(backlog, added)) {
     begin_waiting(backlog, added, unavailable_reason(backlog));
+  } else {
+    remove_unsent(backlog, entry);
   }
 }
 
@@ -349,8 +372,8 @@ void InflightPublishes::on_refusal(Backlog& backlog, Pending::iterator found,
   } else if (temporary) {
     pause(backlog, confirm);
   }
-  const bool may_wait = !confirm.refused() || found->second->waits_for_space;
-  if (temporary && may_wait && !found->second->ledger->closed()) {
+  const bool may_wait = !confirm.refused() || found->second->when_stalled != WhenStalled::kReject;
+  if (temporary && may_wait && !found->second->is_abandoned()) {
     keep_refused(backlog, *found->second);
   } else {
     const v1::Error reason = confirm.refused() ? with_full_disk(error, backlog.shard) : error;
@@ -370,8 +393,9 @@ void InflightPublishes::complete(Backlog& backlog, Pending::iterator found) {
   --backlog.in_flight;
   --in_flight_;
   backlog.peer->in_flight_bytes -= window_cost(publish);
-  --publish.ledger->pending;
+  if (publish.hold == nullptr) --publish.ledger->pending;
   backlog.last_reply_at = time_.now;
+  backlog.stalled_since = backlog.down_since = TimePoint::max();
   backlog.pending.erase(found);
 }
 
@@ -414,7 +438,7 @@ void InflightPublishes::refuse_overtaken(Backlog& backlog, const PendingPublish&
 InflightPublishes::Pending::iterator InflightPublishes::remove_unsent(Backlog& backlog,
                                                                       Pending::iterator found) {
   --backlog.unsent;
-  --found->second->ledger->pending;
+  if (found->second->hold == nullptr) --found->second->ledger->pending;
   const bool was_next = found->first == backlog.next_unsent;
   auto next = backlog.pending.erase(found);
   if (was_next) {
@@ -449,7 +473,6 @@ void InflightPublishes::on_node_up(Node& node) {
   peer.window_bytes = node.hello.publish_window_bytes();
   peer.in_flight_bytes = 0;
   peer.blocked_reason = node.state.blocked_reason();
-  peer.was_full = node.state.refuses_publishes();
   for (auto& [key, backlog] : backlogs_) {
     if (backlog.peer != &peer) continue;
     if (peer.blocked_reason.empty() || backlog.is_urgent) {
@@ -481,8 +504,8 @@ void InflightPublishes::recall_in_flight(Backlog& backlog) {
       publish->second->sent_before = true;
       mark_unsent(backlog, *publish->second);
     }
-    const bool session_closed = publish->second->ledger->closed();
-    publish = session_closed ? remove_unsent(backlog, publish) : std::next(publish);
+    publish =
+        publish->second->is_abandoned() ? remove_unsent(backlog, publish) : std::next(publish);
   }
 }
 
@@ -516,7 +539,6 @@ void InflightPublishes::on_node_state(Node& node) {
   const bool was_blocked = !peer.blocked_reason.empty();
   const bool is_blocked = !node.state.blocked_reason().empty();
   peer.blocked_reason = node.state.blocked_reason();
-  peer.was_full = is_blocked && (peer.was_full || node.state.refuses_publishes());
   if (was_blocked == is_blocked && !is_blocked) return;
   if (was_blocked != is_blocked) {
     log_.warn(is_blocked ? "node_blocked" : "node_unblocked",
@@ -554,6 +576,8 @@ void InflightPublishes::notify_waiting(Backlog& backlog) {
 void InflightPublishes::begin_waiting(Backlog& backlog, PendingPublish& publish,
                                       const std::string& reason) {
   if (publish.waiting_since == TimePoint{}) publish.waiting_since = time_.now;
+  track_stall(backlog);
+  if (may_be_held(publish.when_stalled)) return;
   if (backlog.route->paused() && time_.now < backlog.route->paused_at + kUnreportedPause) return;
   report_throttle(backlog, publish);
   const SessionId session = publish.ledger->options().session;
@@ -572,7 +596,8 @@ void InflightPublishes::forget(PublishLedger& ledger) {
     backlog.notified.erase(ledger.options().session);
     if (ledger.pending == 0) continue;
     for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
-      const bool drop = !publish->second->sent && publish->second->ledger.get() == &ledger;
+      const bool drop = !publish->second->sent && publish->second->ledger.get() == &ledger &&
+                        publish->second->is_abandoned();
       publish = drop ? remove_unsent(backlog, publish) : std::next(publish);
     }
   }
@@ -580,7 +605,7 @@ void InflightPublishes::forget(PublishLedger& ledger) {
 
 void InflightPublishes::refuse_unsent(Backlog& backlog, Duration waited) {
   for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
-    if (publish->second->sent || awaits_space(backlog, *publish->second)) {
+    if (publish->second->sent || publish->second->when_stalled != WhenStalled::kReject) {
       ++publish;
       continue;
     }
@@ -591,6 +616,103 @@ void InflightPublishes::refuse_unsent(Backlog& backlog, Duration waited) {
   }
 }
 
+// ---- publishes that cannot be rejected
+
+void InflightPublishes::track_stall(Backlog& backlog) const {
+  // A node that returns and fails again before it has answered does not end the stall.
+  const auto track = [&](TimePoint& since, bool is_stalled) {
+    if (is_stalled) {
+      since = std::min(since, time_.now);
+    } else if (backlog.in_flight == 0) {
+      since = TimePoint::max();
+    }
+  };
+  if (backlog.down_since == TimePoint::max()) backlog.has_logged_drop = false;
+  track(backlog.stalled_since, !available(backlog));
+  track(backlog.down_since, !backlog.route->usable());
+}
+
+bool InflightPublishes::keep_waiting(Backlog& backlog, PendingPublish& publish) {
+  if (publish.when_stalled == WhenStalled::kReject) return true;
+  // The time counts for the shard. If each copy waited for it, a broadcast would advance by only
+  // one window per timeout.
+  if (!backlog.route->usable() && backlog.down_since <= time_.now - timeout_) {
+    drop_temporary_copies(backlog, publish);
+    if (publish.wire.targets().empty()) {
+      listener_.on_stored(publish, {});
+      return false;
+    }
+  }
+  if (may_be_held(publish.when_stalled)) return hold_if_due(backlog, publish);
+  // Too many blocked sessions are closed, so a short outage must not count.
+  const TimePoint since = std::max(publish.waiting_since, backlog.last_reply_at);
+  if (lacks_space(backlog) || (!available(backlog) && time_.now - since >= timeout_)) {
+    publish.ledger->report_blocked(time_.now);
+    publish.header_window.reset();  // which the virtual host's other publishes need
+  }
+  return true;
+}
+
+bool InflightPublishes::hold_if_due(const Backlog& backlog, PendingPublish& publish) {
+  if (publish.hold != nullptr) return true;
+  const auto has_stalled_for = [&](Duration time) {
+    return publish.ledger->closed() || lacks_space(backlog) ||
+           (!available(backlog) && backlog.stalled_since <= time_.now - std::min(time, timeout_));
+  };
+  // MessageSender repeats a retained message once its late copy is stored, so it must see that.
+  const bool is_retained = publish.when_stalled == WhenStalled::kHoldRetained;
+  if (!has_stalled_for(is_retained ? timeout_ : kUnreportedPause)) return true;
+  if (held_.has_room(publish)) {
+    listener_.on_stored(publish, {});
+    --publish.ledger->pending;
+    held_.hold(publish);
+    return true;
+  }
+  if (!has_stalled_for(kLosslessStall)) return true;
+  reject(publish, refusal(backlog, publish));
+  return false;
+}
+
+void InflightPublishes::drop_temporary_copies(Backlog& backlog, PendingPublish& publish) {
+  if (std::exchange(publish.targets_checked_at, catalog_.index()) == catalog_.index()) return;
+  auto& targets = *publish.wire.mutable_targets();
+  std::uint64_t copies = 0;
+  const auto drop = [&](const v1::QueueTarget& target) {
+    const v1::QueueDefinition* const queue = catalog_.state().find_queue(
+        target.is_partition() ? publish.partition_of : QueueId(target.queue_id()));
+    if (queue != nullptr && !is_subscriber_queue(*queue)) return false;
+    copies += target.messages().empty() ? publish.count
+                                        : static_cast<std::uint32_t>(target.messages_size());
+    return true;
+  };
+  targets.erase(std::remove_if(targets.begin(), targets.end(), drop), targets.end());
+  dropped_copies_ += copies;
+  if (copies == 0 || std::exchange(backlog.has_logged_drop, true)) return;
+  log_.warn("temporary_copies_dropped",
+            {{"shard", backlog.shard.value}, {"reason", unavailable_reason(backlog)}});
+}
+
+void InflightPublishes::review_unsent(Backlog& backlog) {
+  std::unordered_set<SessionId> relieved;
+  for (auto entry = backlog.pending.begin(); entry != backlog.pending.end();) {
+    PendingPublish& publish = *entry->second;
+    if (publish.sent || keep_waiting(backlog, publish)) {
+      if (!publish.sent) report_throttle(backlog, publish);
+      ++entry;
+    } else {
+      relieved.insert(publish.ledger->options().session);
+      entry = remove_unsent(backlog, entry);
+    }
+  }
+  if (relieved.empty()) return;
+  // A client whose last waiting copy was dropped must not stay blocked until the node returns.
+  for (const auto& [batch_id, publish] : backlog.pending)
+    relieved.erase(publish->ledger->options().session);
+  for (const SessionId session : relieved) {
+    if (backlog.notified.erase(session) > 0) listener_.on_resumed(session, backlog.shard);
+  }
+}
+
 void InflightPublishes::begin_drain() {
   draining_ = true;
   for (auto& [node, peer] : peers_) pump(peer);
@@ -598,6 +720,7 @@ void InflightPublishes::begin_drain() {
 
 void InflightPublishes::on_tick() {
   for (auto& [key, backlog] : backlogs_) {
+    track_stall(backlog);
     if (backlog.paused) retry_if_due(backlog);
     if (backlog.route->paused()) notify_waiting(backlog);
     // Nothing times out at a full disk: publishes were either rejected at once or wait for space.
@@ -607,16 +730,8 @@ void InflightPublishes::on_tick() {
   for (auto& [node, peer] : peers_) pump(peer);
   if (time_.now < next_report_) return;
   next_report_ = time_.now + kThrottleReportInterval;
-  for (const auto& [key, backlog] : backlogs_) {
-    if (backlog.unsent == 0) continue;
-    for (const auto& [batch_id, publish] : backlog.pending) {
-      if (publish->sent) continue;
-      report_throttle(backlog, *publish);
-      if (!awaits_space(backlog, *publish)) continue;
-      publish->ledger->report_blocked(time_.now);
-      publish->waiting_since = time_.now;  // a timeout starts only when this wait has ended
-      publish->header_window.reset();      // which the virtual host's other publishes need
-    }
+  for (auto& [key, backlog] : backlogs_) {
+    if (backlog.unsent > 0) review_unsent(backlog);
   }
 }
 

@@ -13,9 +13,11 @@
 #include "common/base/ids.h"
 #include "common/base/loop_time.h"
 #include "common/process/logging.h"
+#include "router/catalog/catalog_view.h"
 #include "router/nodes/node_table.h"
 #include "router/nodes/shard_routes.h"
 #include "router/publish/bulk_window.h"
+#include "router/publish/held_publishes.h"
 #include "router/publish/pending_publish.h"
 
 namespace segue::router {
@@ -29,6 +31,9 @@ namespace segue::router {
 /// in-flight publishes to that shard are answered. If the node has meanwhile stored a newer publish
 /// from the same session, the older one is rejected instead of retried.
 ///
+/// A publish that cannot be rejected (see WhenStalled) has no timeout. Only its copies for
+/// temporary queues are dropped, once their shard has been down for that time.
+///
 /// Urgent publishes (see is_urgent_publish()) have a backlog of their own, which a blocked node
 /// does not stop. Not thread-safe.
 class InflightPublishes {
@@ -38,7 +43,8 @@ class InflightPublishes {
    public:
     virtual ~Listener() = default;
     /// Called when the node confirms a publish. confirm.refusals() lists any messages that
-    /// individual queues rejected. May move from `publish.memory`.
+    /// individual queues rejected. May move from `publish.memory`. Also called, with an empty
+    /// confirm, before a publish is held and when its last copy is dropped.
     virtual void on_stored(PendingPublish& publish, const v1::ShardConfirm& confirm) = 0;
     virtual void on_refused(const PendingPublish& publish, const v1::Error& error) = 0;
     /// Called when a session's publishes start waiting for a shard that is down or blocked. Not
@@ -49,8 +55,8 @@ class InflightPublishes {
 
   /// `timeout` limits how long a publish waits for a shard that is down or blocked. The timer
   /// restarts when the shard confirms or rejects a publish, but not on a mere reconnect.
-  InflightPublishes(ShardRoutes& routes, Duration timeout, const LoopTime& time, Listener& listener,
-                    Logger& log);
+  InflightPublishes(const CatalogView& catalog, ShardRoutes& routes, HeldPublishes& held,
+                    Duration timeout, const LoopTime& time, Listener& listener, Logger& log);
 
   /// Assigns a batch_id and queues the publish for its shard.
   void submit(std::unique_ptr<PendingPublish> publish);
@@ -61,7 +67,7 @@ class InflightPublishes {
   void on_route_opened(const ShardRoute& route);
   /// Pauses or resumes publishing after an update of `node.state`.
   void on_node_state(Node& node);
-  /// Drops the unsent publishes of a closed session.
+  /// Drops the unsent publishes of a closed session, except those that may be held.
   void forget(PublishLedger& ledger);
   /// Rejects publishes that have timed out, retries shards whose backoff has elapsed, and reports
   /// to each session why its publishes wait.
@@ -73,6 +79,8 @@ class InflightPublishes {
   /// Returns the number of publishes that were sent and await a node's reply.
   std::size_t in_flight() const { return in_flight_; }
   std::size_t pending() const;
+  /// Returns the number of copies for temporary queues that were dropped so far.
+  std::uint64_t dropped_copies() const { return dropped_copies_; }
   /// Returns a mark for the publishes submitted so far, and whether any of them for `shard` is
   /// pending.
   std::uint64_t mark() const { return next_number_; }
@@ -117,6 +125,10 @@ class InflightPublishes {
     TimePoint retry_at{};
     Duration backoff{};
     TimePoint last_reply_at{};  // when the node last confirmed or rejected a publish
+    // Since when the shard has been unavailable for any reason, and since when it has been down.
+    TimePoint stalled_since = TimePoint::max();
+    TimePoint down_since = TimePoint::max();
+    bool has_logged_drop = false;  // since `down_since`
     std::unordered_set<SessionId> notified;
   };
   /// The flow-control state for one node.
@@ -129,8 +141,6 @@ class InflightPublishes {
     // When the bytes sent so far would have been sent at the node's publish limit.
     TimePoint paced_until{};
     std::string blocked_reason;
-    /// True from a full disk until the node accepts publishes again. It first reclaims its garbage.
-    bool was_full = false;
     std::deque<Backlog*> runnable;
   };
   using Pending = std::map<std::uint64_t, std::unique_ptr<PendingPublish>>;
@@ -144,9 +154,16 @@ class InflightPublishes {
   /// Returns true if the shard's publishes should be rejected instead of waiting, because its node
   /// is blocked by a long-term condition such as a full disk.
   bool fails_fast(const Backlog& backlog) const;
-  /// Returns true if the publish waits without a timeout, because a disk is full. See
-  /// PublishOptions::waits_for_space.
-  bool awaits_space(const Backlog& backlog, const PendingPublish& publish) const;
+  /// Returns true if the disk of the shard's leader, or of a follower that it needs, is full.
+  bool lacks_space(const Backlog& backlog) const;
+  void track_stall(Backlog& backlog) const;
+  /// Applies WhenStalled to an unsent publish. Returns false if the publish has had its outcome, in
+  /// which case the caller must remove it.
+  bool keep_waiting(Backlog& backlog, PendingPublish& publish);
+  /// Like keep_waiting(), for a publish that may be held.
+  bool hold_if_due(const Backlog& backlog, PendingPublish& publish);
+  void drop_temporary_copies(Backlog& backlog, PendingPublish& publish);
+  void review_unsent(Backlog& backlog);
   bool has_room(const Peer& peer, std::uint64_t cost) const;
   void send(Backlog& backlog, PendingPublish& publish);
   void run(Backlog& backlog);
@@ -170,13 +187,16 @@ class InflightPublishes {
   void mark_unsent(Backlog& backlog, PendingPublish& publish);
   v1::Error refusal(const Backlog& backlog, const PendingPublish& publish) const;
 
+  const CatalogView& catalog_;
   ShardRoutes& routes_;
+  HeldPublishes& held_;
   const Duration timeout_;
   const LoopTime& time_;
   Listener& listener_;
   Logger& log_;
   std::uint64_t next_number_ = 1;
   std::size_t in_flight_ = 0;
+  std::uint64_t dropped_copies_ = 0;
   bool draining_ = false;
   TimePoint next_report_{};                    // when on_tick() next visits the unsent publishes
   std::uint64_t client_publishes_ = 0;         // not yet reported to a node

@@ -80,7 +80,8 @@ std::unique_ptr<PendingPublish> make_part(const PartitionedPublish& whole,
   part->memory = part->ledger->charge_batch(
       0, sizeof(PendingPublish) + wire.batch().size() + (part->positions.empty() ? 0 : part->cost));
   part->received_at = original.received_at;
-  part->waits_for_space = original.waits_for_space;
+  part->when_stalled = original.when_stalled;
+  part->hold = original.hold;
   return part;
 }
 
@@ -160,15 +161,16 @@ void PartitionRouter::advance(const Key& key) {
   // The refusal of a sealed partition can arrive before the catalog change that sealed it.
   const bool is_behind =
       queue != nullptr && send_queue.sealed != 0 && is_open(*queue, send_queue.sealed);
-  bool must_wait = is_behind && time_.now - send_queue.waiting_since < timeout_;
+  bool must_wait = is_behind;
   if (queue != nullptr && !is_behind) {
     const bool is_outdated =
         send_queue.sealed != 0 || send_queue.partition_set != queue->partitions(0).id();
     must_wait = (is_outdated && send_queue.in_flight > 0) || awaits_first_split(*queue);
   }
-  if (must_wait) {
-    if (!send_queue.waiting.empty())
-      send_queue.waiting[0].whole->original.ledger->report_throttle(v1::THROTTLE_RESIZE, time_.now);
+  if (must_wait && time_.now - send_queue.waiting_since >= timeout_)
+    time_out(*queue, send_queue, is_behind);
+  if (must_wait && !send_queue.waiting.empty()) {
+    send_queue.waiting[0].whole->original.ledger->report_throttle(v1::THROTTLE_RESIZE, time_.now);
     blocked_.insert(key);
     return;
   }
@@ -180,17 +182,36 @@ void PartitionRouter::advance(const Key& key) {
   send_queue.sealed = 0;
   ++send_queue.in_flight;  // keeps the entry if a shard rejects a part at once
   for (const Piece& piece : pieces) {
-    if (is_behind) {
-      add_refusal(*piece.whole, key.second, piece.positions,
-                  make_error(Code::kCatalogUnavailable, queue->name(),
-                             "the queue was resized, but this router cannot reach the catalog to "
-                             "learn its new partitions"));
-    } else if (queue != nullptr) {
-      send(*queue, piece, send_queue);
-    }
+    if (queue != nullptr) send(*queue, piece, send_queue);
     end_one(*piece.whole);
   }
   if (--send_queue.in_flight == 0) send_queues_.erase(key);
+}
+
+void PartitionRouter::time_out(const v1::QueueDefinition& queue, SendQueue& send_queue,
+                               bool is_behind) {
+  for (Piece& piece : std::exchange(send_queue.waiting, {})) {
+    const PendingPublish& original = piece.whole->original;
+    if (original.when_stalled == WhenStalled::kBlock) {
+      original.ledger->report_blocked(time_.now);
+      original.ledger->report_throttle(
+          is_behind ? v1::THROTTLE_CATALOG_UNAVAILABLE : v1::THROTTLE_SHARD_UNAVAILABLE, time_.now);
+    }
+    // A held message troubles nobody, and HeldPublishes bounds its memory.
+    if (original.when_stalled == WhenStalled::kBlock || original.hold != nullptr) {
+      send_queue.waiting.push_back(std::move(piece));
+      continue;
+    }
+    const v1::Error error =
+        is_behind ? make_error(Code::kCatalogUnavailable, queue.name(),
+                               "the queue was resized, but this router cannot reach the catalog to "
+                               "learn its new partitions")
+                  : make_error(Code::kShardUnavailable, queue.name(),
+                               "earlier publishes must be stored before the queue's partitions get "
+                               "new ones, but their shard does not answer");
+    add_refusal(*piece.whole, QueueId(queue.id()), piece.positions, error);
+    end_one(*piece.whole);
+  }
 }
 
 void PartitionRouter::send(const v1::QueueDefinition& queue, const Piece& piece,
@@ -255,7 +276,7 @@ void PartitionRouter::send_part(const Whole& whole, std::unique_ptr<PendingPubli
 }
 
 void PartitionRouter::on_stored(PendingPublish& publish, const v1::ShardConfirm& confirm) {
-  const bool is_closed = publish.ledger->closed();
+  const bool is_closed = publish.is_abandoned();
   // An MQTT client resends a QoS 2 message under the same identity until every queue has it.
   const auto is_retried = [&](const v1::QueueRefusal& refusal) {
     return refusal.sealed() || (refusal.repeated() && is_fenced(publish.wire.producer_id()));
@@ -297,8 +318,9 @@ void PartitionRouter::on_refused(const PendingPublish& publish, const v1::Error&
 
 void PartitionRouter::end_part(const PendingPublish& part) {
   const auto send_queue = send_queues_.find({part.ledger->options().session, part.partition_of});
-  if (send_queue != send_queues_.end() && --send_queue->second.in_flight == 0 &&
-      send_queue->second.waiting.empty())
+  // forget() has stopped counting the parts of a closed session.
+  if (send_queue == send_queues_.end() || send_queue->second.in_flight == 0) return;
+  if (--send_queue->second.in_flight == 0 && send_queue->second.waiting.empty())
     send_queues_.erase(send_queue);
 }
 
@@ -311,14 +333,20 @@ void PartitionRouter::end_one(PartitionedPublish& whole) {
 void PartitionRouter::forget(PublishLedger& ledger) {
   const SessionId session = ledger.options().session;
   for (auto at = send_queues_.lower_bound({session, QueueId()});
-       at != send_queues_.end() && at->first.first == session; at = send_queues_.erase(at))
-    blocked_.erase(at->first);
+       at != send_queues_.end() && at->first.first == session;) {
+    SendQueue& send_queue = at->second;
+    std::erase_if(send_queue.waiting,
+                  [](const Piece& piece) { return piece.whole->original.is_abandoned(); });
+    send_queue.in_flight = 0;
+    if (send_queue.waiting.empty()) blocked_.erase(at->first);
+    at = send_queue.waiting.empty() ? send_queues_.erase(at) : std::next(at);
+  }
   shards_.forget(ledger);
 }
 
 void PartitionRouter::end_iteration() {
   for (const auto& [queue, piece] : std::exchange(retries_, {})) {
-    if (!piece.whole->original.ledger->closed()) send_alone(queue, piece);
+    if (!piece.whole->original.is_abandoned()) send_alone(queue, piece);
     end_one(*piece.whole);
   }
   if (blocked_.empty()) return;

@@ -33,13 +33,14 @@ struct PartitionedPublish {
 class PartitionRouter final : private InflightPublishes::Listener {
  public:
   /// The references must outlive this object. For the arguments, see InflightPublishes.
-  PartitionRouter(const CatalogView& catalog, ShardRoutes& routes, Duration timeout,
-                  const LoopTime& time, InflightPublishes::Listener& listener, Logger& log)
+  PartitionRouter(const CatalogView& catalog, ShardRoutes& routes, HeldPublishes& held,
+                  Duration timeout, const LoopTime& time, InflightPublishes::Listener& listener,
+                  Logger& log)
       : catalog_(catalog),
         timeout_(timeout),
         time_(time),
         listener_(listener),
-        shards_(routes, timeout, time, *this, log) {}
+        shards_(catalog, routes, held, timeout, time, *this, log) {}
 
   InflightPublishes& shards() { return shards_; }
   const InflightPublishes& shards() const { return shards_; }
@@ -47,7 +48,7 @@ class PartitionRouter final : private InflightPublishes::Listener {
   void submit(std::unique_ptr<PendingPublish> publish);
   /// Returns true if a message of the session before `end_seq` waits for the queue's resize.
   bool has_waiting_before(SessionId session, QueueId queue, std::uint64_t end_seq) const;
-  /// Drops the unsent publishes of a closed session.
+  /// Drops the unsent publishes of a closed session, except those that may be held.
   void forget(PublishLedger& ledger);
   /// Sends the messages that need not wait any longer, and rejects those that have timed out.
   void end_iteration();
@@ -85,6 +86,8 @@ class PartitionRouter final : private InflightPublishes::Listener {
   SendQueue& add_waiting(QueueId queue, Piece piece);
   /// Sends or rejects the send queue's waiting messages if it can.
   void advance(const Key& key);
+  /// Applies WhenStalled to the waiting messages, whose time is up.
+  void time_out(const v1::QueueDefinition& queue, SendQueue& send_queue, bool is_behind);
   /// Returns true while publishes from before the queue's first split may be on their way to it.
   bool awaits_first_split(const v1::QueueDefinition& queue);
   void send(const v1::QueueDefinition& queue, const Piece& piece, SendQueue& send_queue);

@@ -14,6 +14,25 @@
 
 namespace segue::router {
 
+/// What happens to a publish that cannot be stored at present, whether a disk or its virtual host
+/// is full, its node is down or short of memory, or the router's catalog may be outdated.
+enum class WhenStalled : std::uint8_t {
+  /// It is rejected, at once for lack of space and otherwise after a timeout. Its client learns of
+  /// that, and can repeat it.
+  kReject,
+  /// It waits for as long as the cause lasts. Its session counts as blocked from the moment at
+  /// which the publish would otherwise be rejected.
+  kBlock,
+  /// It waits too, but in HeldPublishes, and is dropped if that is full. For MQTT's QoS 0.
+  kHold,
+  /// Like kHold, for retained messages and their copies.
+  kHoldRetained,
+};
+
+inline bool may_be_held(WhenStalled when) {
+  return when == WhenStalled::kHold || when == WhenStalled::kHoldRetained;
+}
+
 /// Collects the replies for a client batch in which some messages go to several shards.
 struct SplitBatch {
   struct Refusal {
@@ -62,17 +81,22 @@ struct ShardBatch {
   /// See VhostUsage::reserve() and HeaderWindow::reserve(). Either may be null.
   std::shared_ptr<const void> quota;
   std::shared_ptr<const void> header_window;
+  /// Set by HeldPublishes. The session then awaits no outcome.
+  std::shared_ptr<const void> hold;
 
   TimePoint received_at{};
   /// The time when the publish first found its shard down or blocked.
   TimePoint waiting_since{};
-  /// See PublishOptions.
-  bool waits_for_space = false;
+  /// The version of the catalog in which all targets were last found to be lasting queues.
+  CatalogIndex targets_checked_at;
+  WhenStalled when_stalled = WhenStalled::kReject;
   /// True while the publish is in flight on the current connection.
   bool sent = false;
   /// True if an earlier attempt was interrupted. The node may have stored the messages.
   bool sent_before = false;
 
+  /// Returns true if the publish must not be sent any more, because its session has ended.
+  bool is_abandoned() const { return ledger->closed() && !may_be_held(when_stalled); }
   ShardId shard() const { return ShardId(static_cast<std::uint16_t>(wire.shard())); }
   std::uint32_t position(std::uint32_t message) const {
     return positions.empty() ? message : positions[message];

@@ -92,9 +92,16 @@ class PublishConfirms::Refusals {
 };
 
 void PublishConfirms::on_stored(PendingPublish& publish, const v1::ShardConfirm& confirm) {
-  confirm_times_.observe(context_.time.now - publish.received_at, publish.count);
+  // Without a durability, no node has answered, and the publish is only held or dropped.
+  if (confirm.durability() != v1::DURABILITY_UNSPECIFIED)
+    confirm_times_.observe(context_.time.now - publish.received_at, publish.count);
   PublishLedger& ledger = *publish.ledger;
-  if (ledger.closed()) return;
+  if (ledger.closed() || publish.hold != nullptr) {
+    if (publish.is_abandoned()) return;
+    for (const v1::QueueRefusal& refusal : confirm.refusals())
+      count_orphaned(static_cast<std::uint64_t>(refusal.messages_size()));
+    return;
+  }
   const Refusals refusals(context_.catalog, confirm);
   if (publish.split != nullptr) {
     complete_split(publish, refusals, confirm.durability());
@@ -124,7 +131,8 @@ void PublishConfirms::complete_each(const PendingPublish& publish, const Refusal
 
 void PublishConfirms::on_refused(const PendingPublish& publish, const v1::Error& error) {
   PublishLedger& ledger = *publish.ledger;
-  if (ledger.closed()) return;
+  if (publish.is_abandoned()) return;
+  if (ledger.closed() || publish.hold != nullptr) return count_orphaned(publish.count);
   if (error.code() == static_cast<std::uint32_t>(Code::kStaleEpoch)) {
     if (Session* session = context_.sessions.find(ledger.options().session)) {
       const bool is_explained = is_fenced(ledger.options().producer_id);

@@ -13,7 +13,7 @@ struct PublishContext {
   LimitsConfig limits;
   /// Limits the memory for routing and splitting one batch.
   std::uint64_t max_fan_out_bytes;
-  /// How long a publish waits for its shard, for the catalog or for space in its virtual host.
+  /// How long a publish waits for its shard or for the catalog. See WhenStalled.
   Duration timeout;
   CatalogView& catalog;
   SessionTable& sessions;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/proto_helpers/throttle.h"
 #include "common/text/number_format.h"
 
 namespace segue::router {
@@ -20,6 +21,7 @@ constexpr std::uint64_t kBatchBytesPerCredit = 4;
 PublishLedger::Options PublishPath::ledger_options(const Session::Identity& identity) const {
   PublishLedger::Options options;
   options.session = identity.id;
+  options.vhost = identity.vhost;
   options.resends_in_order = identity.dialect.resends_in_order;
   options.credit_bytes = context_.limits.publish_credit_bytes;
   options.max_unconfirmed = context_.limits.max_unconfirmed;
@@ -46,10 +48,10 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   if (!admitted) return session.close(admitted);
   confirms_.count_received(count);
   shards().count_client_publishes(count);
-  session.ledger()->may_block |= options.waits_for_space;
+  session.ledger()->may_block |= options.when_stalled == WhenStalled::kBlock;
 
   ReceivedBatch received{*std::move(batch), publish.first_seq(), publish.settled_below(),
-                         context_.time,     options.skips_sync,  options.waits_for_space};
+                         context_.time,     options.skips_sync,  options.when_stalled};
   if (options.retained_copies.empty()) return queues_.add(session, std::move(received));
   queues_.add_retained(session, std::move(received), std::move(options.retained_copies));
 }
@@ -57,6 +59,7 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
 PublishWait PublishPath::advance(IncomingBatch& incoming) {
   using Phase = IncomingBatch::Phase;
   if (incoming.phase == Phase::kNew) {
+    quota_.release_if_freed(incoming.session.identity().vhost);
     const PublishWait cause = incoming.deferred_for;
     if (cause == PublishWait::kCatalog && router_.awaits_catalog(incoming.received)) return cause;
     if (cause == PublishWait::kQuota && quota_.awaits_space(incoming)) return cause;
@@ -90,7 +93,8 @@ bool PublishPath::is_publishing(const Session& session, const v1::QueueDefinitio
 
 void PublishPath::end_session(Session& session) {
   if (const PublishLedger& ledger = *session.ledger();
-      ledger.is_blocked(context_.time.now) && ledger.unconfirmed() > 0)
+      ledger.may_block && ledger.unconfirmed() > 0 &&
+      is_blocking(ledger.throttle(context_.time.now)))
     quota_.log_dropped(session, ledger.unconfirmed(), session.end_reason());
   stats_.end_session(session);
   session.ledger()->close();
@@ -102,6 +106,13 @@ void PublishPath::end_iteration() {
   queues_.release_retained();
   partitions_.end_iteration();
   confirms_.end_iteration();
+}
+
+void PublishPath::on_tick() {
+  router_.on_tick();
+  quota_.on_tick();
+  shards().on_tick();
+  held_.on_tick();
 }
 
 std::uint64_t PublishPath::unconfirmed() const {

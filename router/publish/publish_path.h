@@ -14,11 +14,14 @@ namespace segue::router {
 /// reports the outcome. Not thread-safe.
 class PublishPath {
  public:
-  PublishPath(const PublishContext& context, VhostUsage& usage, ShardRoutes& routes)
+  /// `held_bytes` is the memory of HeldPublishes.
+  PublishPath(const PublishContext& context, VhostUsage& usage, ShardRoutes& routes,
+              std::uint64_t held_bytes)
       : context_(context),
-        quota_(context_, usage),
-        partitions_(context.catalog, routes, context.timeout, context.time, confirms_,
-                    context.log) {}
+        held_(held_bytes),
+        partitions_(context.catalog, routes, held_, context.timeout, context.time, confirms_,
+                    context.log),
+        quota_(context_, usage, held_, partitions_, confirms_) {}
 
   void set_limits(const LimitsConfig& limits) { context_.limits = limits; }
   /// Returns the publish flow-control limits for a new session.
@@ -40,6 +43,7 @@ class PublishPath {
                      std::uint64_t mark) const;
   void end_session(Session& session);
   void end_iteration();
+  void on_tick();
 
   /// Returns the number of unconfirmed messages across all sessions.
   std::uint64_t unconfirmed() const;
@@ -48,6 +52,7 @@ class PublishPath {
 
   const RoutingBudget& budget() const { return context_.budget; }
   const VhostUsage& usage() const { return quota_.usage(); }
+  const HeldPublishes& held() const { return held_; }
   PublishStats& stats() { return stats_; }
   BatchRouter& router() { return router_; }
   TraceTable& traces() { return router_.traces(); }
@@ -64,10 +69,11 @@ class PublishPath {
   PublishContext context_;
   PublishStats stats_{context_.catalog, context_.time};
   PublishConfirms confirms_{context_};
-  PublishQuota quota_;
+  HeldPublishes held_;
   PartitionRouter partitions_;
+  PublishQuota quota_;
   BatchRouter router_{context_, quota_, stats_};
-  BatchSubmitter submitter_{context_, partitions_, confirms_, stats_};
+  BatchSubmitter submitter_{context_, partitions_, quota_, confirms_, stats_};
   PublishQueues queues_{context_, confirms_, [this](IncomingBatch& next) { return advance(next); }};
 };
 

@@ -106,6 +106,17 @@ void PublishQueues::end_turn(Session& session) {
   if (!defers_operations(session)) set_wait(queue_of(session), PublishWait::kCpuTime);
 }
 
+void PublishQueues::forget(const Session& session) {
+  const auto queue = queues_.extract(session.id());
+  if (queue.empty()) return;
+  for (const Entry& entry : queue.mapped().entries) {
+    if (entry.batch == nullptr || !may_be_held(entry.batch->received.when_stalled)) continue;
+    const ReceivedBatch& received = entry.batch->received;
+    for (std::uint32_t i = entry.batch->next_message; i < received.batch->count(); ++i)
+      confirms_.count_orphaned(received.includes(i) ? 1 : 0);
+  }
+}
+
 void PublishQueues::run() {
   context_.budget.refill();
   for (const SessionId session : std::exchange(awaiting_memory_, {})) {
@@ -206,8 +217,14 @@ void PublishQueues::set_wait(Queue& queue, PublishWait wait) {
   ledger.queue_reason = throttle_reason_of(wait);
   if (wait == PublishWait::kCpuTime) turns_.push(session.identity().vhost, session.id());
   if (wait == PublishWait::kMemory) awaiting_memory_.push_back(session.id());
-  if (wait == PublishWait::kQuota) ledger.report_blocked(context_.time.now);
   if (wait != PublishWait::kCatalog && wait != PublishWait::kQuota) return;
+  const ReceivedBatch& head = queue.entries.front().batch->received;
+  if (may_be_held(head.when_stalled)) {
+    ledger.queue_reason = v1::THROTTLE_NONE;
+    return;
+  }
+  if (wait == PublishWait::kQuota || context_.time.now >= head.time.now + context_.timeout)
+    ledger.report_blocked(context_.time.now);
   ledger.report_throttle(ledger.queue_reason, context_.time.now);
   if (!std::exchange(queue.has_sent_blocked, true))
     confirms_.on_waiting(session.id(), kCatalogShard, queue.entries.front().batch->defer_reason);

@@ -50,7 +50,7 @@ class PublishQueues {
   /// Makes the session's further operations wait for its next turn.
   void end_turn(Session& session);
   /// Drops the session's queue. Call it before the session is destroyed, but not from an operation.
-  void forget(const Session& session) { queues_.erase(session.id()); }
+  void forget(const Session& session);
 
   /// Refills the budget and spends it on the queues that wait for it. Call once per loop iteration.
   void run();

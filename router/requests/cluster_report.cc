@@ -184,6 +184,7 @@ void ClusterReport::add_statistics(v1::RouterDescription& description) const {
     description.set_channels(description.channels() + session.output().channel_count());
   });
   description.set_unconfirmed(publish_.unconfirmed());
+  description.set_held_messages(publish_.held().messages());
   description.set_uptime_ms(milliseconds_since(started_));
   description.set_pid(static_cast<std::uint32_t>(::getpid()));
   description.set_machine(machine_);

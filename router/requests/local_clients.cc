@@ -3,12 +3,15 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
+#include <tuple>
 #include <vector>
 
 #include "common/base/utf8.h"
 #include "common/catalog/catalog_memory.h"
 #include "common/monitoring/cluster_health.h"
 #include "common/proto_helpers/error_cause.h"
+#include "common/proto_helpers/throttle.h"
 #include "common/rules/queue_arguments.h"
 #include "common/rules/queue_policies.h"
 
@@ -96,6 +99,7 @@ v1::Reply LocalClients::answer(const v1::RouterQuery& query) {
       report_.add_statistics(router);
       router.set_stalled_consumers(stalled_consumers(query));
       router.set_movable_sessions(movable_sessions(query));
+      add_blocked_sessions(query, router);
       break;
     }
     default:
@@ -186,6 +190,25 @@ Status LocalClients::close(const v1::RouterQuery& query) {
                                                            comment.empty() ? "" : ": ", comment));
   session->close(with_cause(closed, Cause::CLOSED_BY_OPERATOR, {comment}));
   return {};
+}
+
+void LocalClients::add_blocked_sessions(const v1::RouterQuery& query,
+                                        v1::RouterDescription& router) const {
+  std::map<std::tuple<v1::ThrottleReason, std::string, std::string>, std::uint32_t> counts;
+  sessions_.for_each_active([&](const Session& session) {
+    if (session.ledger()->unconfirmed() == 0 || !shows(query, &session)) return;
+    const v1::Throttle cause = session.ledger()->throttle(time_.now);
+    if (!is_blocking(cause)) return;
+    const bool is_quota = cause.reason() == v1::THROTTLE_VHOST_QUOTA;
+    ++counts[{cause.reason(), cause.node(), is_quota ? session.identity().vhost : ""}];
+  });
+  for (const auto& [key, count] : counts) {
+    const auto& [reason, node, vhost] = key;
+    v1::BlockedSessions& blocked = *router.add_blocked_sessions();
+    *blocked.mutable_cause() = make_throttle(reason, node);
+    blocked.set_vhost(vhost);
+    blocked.set_count(count);
+  }
 }
 
 std::uint32_t LocalClients::movable_sessions(const v1::RouterQuery& query) const {

@@ -51,6 +51,7 @@ class LocalClients {
   /// Describes a wait for memory, and the largest holders that the user may see.
   v1::ConsumerDescription describe_memory_wait(const v1::RouterQuery& query) const;
   Status close(const v1::RouterQuery& query);
+  void add_blocked_sessions(const v1::RouterQuery& query, v1::RouterDescription& router) const;
   std::uint32_t movable_sessions(const v1::RouterQuery& query) const;
 
   const std::uint64_t consumer_base_;

@@ -28,6 +28,7 @@ class PublishLedger {
  public:
   struct Options {
     SessionId session;
+    std::string vhost;
     /// An empty id disables deduplication.
     std::string producer_id;
     std::uint64_t producer_epoch = 0;
@@ -137,14 +138,14 @@ class PublishLedger {
   /// Returns the reason that the ledger's own counters show at this moment.
   v1::ThrottleReason current_limit() const;
 
-  /// Records that a publish waits for space on a disk or in the virtual host. A lasting wait must
-  /// be reported several times per second.
+  /// Records that a publish waits at a point at which one with a confirm is rejected (see
+  /// WhenStalled::kBlock). A lasting wait must be reported several times per second.
   void report_blocked(TimePoint now) {
     if (!is_blocked(now)) blocked_since_ = now;
     blocked_until_ = now + std::chrono::seconds(1);
   }
   bool is_blocked(TimePoint now) const { return now < blocked_until_; }
-  /// Returns when the current wait for space began. Requires is_blocked().
+  /// Returns when the current block began. Requires is_blocked().
   TimePoint blocked_since() const { return blocked_since_; }
 
   /// Returns the memory used by the unconfirmed publishes and the operations behind them.
@@ -164,15 +165,17 @@ class PublishLedger {
   /// The bytes that the session has published, including kMessageCost per message, since
   /// MemoryGovernor last reset this counter.
   std::uint64_t recent_bytes = 0;
-  /// True once the session has sent a publish that would wait for space.
+  /// True once the session has sent a publish that could block it.
   bool may_block = false;
   /// The limit that determines the size of the publish window.
   v1::ThrottleReason window_reason = v1::THROTTLE_UNCONFIRMED_LIMIT;
   /// When the session last published in bulk. See BulkWindow.
   TimePoint bulk_at{};
   /// The number of this session's batches that are unsent or awaiting a node's reply. A client
-  /// batch counts once for each shard that it goes to.
+  /// batch counts once for each shard that it goes to. Held batches do not count.
   std::size_t pending = 0;
+  /// The number of its held batches that wait in PublishQuota.
+  std::size_t held_for_space = 0;
   PipeliningDetector pipelining;
   /// The first rejection by each shard, for Options::resends_in_order.
   std::map<ShardId, v1::Error> lasting_rejections;

@@ -27,14 +27,13 @@ bool PublishBatches::fits(std::uint64_t bytes) const {
 }
 
 void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::string_view header,
-                         BodyView body, bool needs_sync, bool waits_for_space) {
+                         BodyView body, bool needs_sync, WhenStalled when_stalled) {
   const std::uint64_t bytes = kMessageCost + header.size() + body.size();
   const bool is_large = body.size() >= kMinSharedBytes;
-  if (is_large || !open_large_body_.empty() || !fits(bytes) ||
-      waits_for_space != open_waits_for_space_)
+  if (is_large || !open_large_body_.empty() || !fits(bytes) || when_stalled != open_when_stalled_)
     flush();
-  open_waits_for_space_ = waits_for_space;
-  if (waits_for_space) last_waiting_seq_ = next_seq_;
+  open_when_stalled_ = when_stalled;
+  if (when_stalled == WhenStalled::kBlock) last_blocking_seq_ = next_seq_;
   if (open_run_.unanswered > 0 && open_run_.channel != channel) {
     runs_.emplace_hint(runs_.end(), next_seq_ - 1, std::exchange(open_run_, {}));
   }
@@ -53,11 +52,11 @@ void PublishBatches::add(ChannelNumber channel, std::uint64_t number, std::strin
 
 void PublishBatches::add_retained(ChannelNumber channel, std::uint64_t number,
                                   std::string_view copy_header, std::string_view header,
-                                  BodyView body, bool needs_sync) {
-  add(channel, number, copy_header, body, needs_sync);
+                                  BodyView body, bool needs_sync, WhenStalled when_stalled) {
+  add(channel, number, copy_header, body, needs_sync, when_stalled);
   open_copies_.resize(open_.count());
   open_copies_.back() = true;
-  add(channel, number + 1, header, body, needs_sync);
+  add(channel, number + 1, header, body, needs_sync, when_stalled);
 }
 
 void PublishBatches::close_batch() {
@@ -66,7 +65,7 @@ void PublishBatches::close_batch() {
   batch.count = open_.count();
   if (!open_copies_.empty()) open_copies_.resize(batch.count);
   batch.options = {.skips_sync = !std::exchange(open_needs_sync_, false),
-                   .waits_for_space = open_waits_for_space_,
+                   .when_stalled = open_when_stalled_,
                    .retained_copies = std::exchange(open_copies_, {})};
   batch.publish.set_first_seq(next_seq_ - batch.count);
   // Release the buffers, because most connections are idle most of the time.

@@ -30,13 +30,14 @@ class PublishBatches {
 
   /// Copies a message into the open batch. `header` is a serialized MessageHeader. The batch is
   /// synced before its delivery if any of its messages `needs_sync`. A large body gets a batch of
-  /// its own, which shares the body's buffer if it can. For `waits_for_space`, see PublishOptions.
+  /// its own, which shares the body's buffer if it can.
   void add(ChannelNumber channel, std::uint64_t number, std::string_view header, BodyView body,
-           bool needs_sync, bool waits_for_space = false);
+           bool needs_sync, WhenStalled when_stalled = WhenStalled::kReject);
   /// Adds the retained copy of a message as `number`, and the message itself as the next number.
   /// The message is routed once its copy is stored. See PublishQueues.
   void add_retained(ChannelNumber channel, std::uint64_t number, std::string_view copy_header,
-                    std::string_view header, BodyView body, bool needs_sync);
+                    std::string_view header, BodyView body, bool needs_sync,
+                    WhenStalled when_stalled);
   /// Closes the open batch, and sends the batches for which there is credit.
   void flush() {
     if (open_bytes_ > 0) close_batch();
@@ -54,9 +55,9 @@ class PublishBatches {
   bool stalled() const { return !waiting_.empty(); }
   /// Returns true if every publish has had its outcome.
   bool empty() const { return runs_.empty() && open_bytes_ == 0; }
-  /// Returns true if a publish that would wait for space may not have had its outcome.
-  bool may_wait_for_space() const {
-    return !runs_.empty() && runs_.begin()->second.first_seq <= last_waiting_seq_;
+  /// Returns true if a publish that could block the session may not have had its outcome.
+  bool may_block() const {
+    return !runs_.empty() && runs_.begin()->second.first_seq <= last_blocking_seq_;
   }
 
   void on_confirm(const v1::Confirm& confirm, const OnOutcome& on_outcome);
@@ -105,10 +106,10 @@ class PublishBatches {
   SharedBytes open_large_body_;  // replaces open_bodies_
   std::uint64_t open_bytes_ = 0;
   bool open_needs_sync_ = false;
-  bool open_waits_for_space_ = false;
-  std::uint64_t last_waiting_seq_ = 0;  // of the messages that wait for space
-  std::vector<bool> open_copies_;       // marks the retained copies, and ends with the last one
-  Run open_run_{};                      // not in runs_ yet; empty if `unanswered` is 0
+  WhenStalled open_when_stalled_ = WhenStalled::kReject;
+  std::uint64_t last_blocking_seq_ = 0;  // of the messages with WhenStalled::kBlock
+  std::vector<bool> open_copies_;        // marks the retained copies, and ends with the last one
+  Run open_run_{};                       // not in runs_ yet; empty if `unanswered` is 0
   std::list<Batch> waiting_;
   std::uint64_t waiting_bytes_ = 0;
   std::map<std::uint64_t, Run> runs_;  // by their last sequence number

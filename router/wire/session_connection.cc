@@ -32,7 +32,7 @@ WireConnection::Progress SessionConnection::poll() {
   const std::uint64_t handled_before = client.input().consumed() + buffer_.offset();
   shared_.turn = RoutingBudget();
   client.report_written();
-  if (shared_.batches.may_wait_for_space() && router_.time.now >= watch_block_at_) watch_block();
+  if (shared_.batches.may_block() && router_.time.now >= watch_block_at_) watch_block();
   for (bool again = true; again && state_ != State::kClosed && !shared_.must_yield();) {
     if (take_events() == Step::kRetryLater) break;
     resume();
@@ -216,7 +216,7 @@ void SessionConnection::read_input() {
 
 bool SessionConnection::has_full_window() const {
   if (shared_.batches.stalled()) return true;
-  // While blocked, do not read one more message: it would stay in memory until there is space.
+  // While blocked, do not read one more message: it would stay in memory until the block ends.
   const Session* const session = shared_.link.session();
   return session != nullptr && session->ledger()->is_blocked(router_.time.now) &&
          !session->ledger()->has_room(1, 0, 0);
@@ -276,7 +276,7 @@ TimePoint SessionConnection::input_deadline() const {
 
 TimePoint SessionConnection::next_work() const {
   return std::min({heartbeat_due_at(), input_deadline(), shared_.requests.next_timer(),
-                   shared_.batches.may_wait_for_space() ? watch_block_at_ : TimePoint::max(),
+                   shared_.batches.may_block() ? watch_block_at_ : TimePoint::max(),
                    next_deadline()});
 }
 

@@ -31,7 +31,7 @@ struct ProtocolProfile {
 /// heartbeats, and the steps of closing. A subclass supplies the frames. Not thread-safe.
 ///
 /// However a connection ends, the publishes that it has read are carried out first. Only a
-/// publisher that is blocked for lack of space can lose some. See Blockage.
+/// publisher that is blocked can lose some. See Blockage.
 class SessionConnection : public WireConnection, protected SessionLink::Owner {
  public:
   const BufferedSocket& socket() const final { return shared_.socket; }
@@ -200,7 +200,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   TimePoint watch_block_at_;
   Duration heartbeat_interval_{};
   Duration input_timeout_{};
-  bool keeps_publishes_ = false;  // even if the client goes while they wait for space
+  bool keeps_publishes_ = false;  // even if the client goes while they wait
   bool logging_in_ = false;
   bool checks_only_password_ = false;  // in the current login
   bool login_pauses_input_ = false;

@@ -75,7 +75,7 @@ void Publisher::send(std::string_view header, BodyView body, bool needs_sync) {
   ++last_number_;
   unanswered_.add({last_number_, last_number_});
   context_.batches.add(channel_, last_number_, header, body, needs_sync,
-                       /*waits_for_space=*/mode_ == Mode::kPlain);
+                       mode_ == Mode::kPlain ? WhenStalled::kBlock : WhenStalled::kReject);
 }
 
 void Publisher::commit() {

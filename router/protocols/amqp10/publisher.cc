@@ -82,7 +82,7 @@ Status Publisher::on_message(Delivery delivery, BodyView message) {
   context_.batches.add(id(), first_number_ + pending_.size(), converted->header,
                        message.narrowed_to(converted->body),
                        /*needs_sync=*/converted->durable || !delivery.is_settled,
-                       /*waits_for_space=*/delivery.is_settled);
+                       delivery.is_settled ? WhenStalled::kBlock : WhenStalled::kReject);
   pending_.push_back({delivery});
   last_message_bytes_ = kMessageCost + message.size();
   return {};

@@ -54,7 +54,7 @@ void Publisher::publish(std::string_view header, BodyView body, const std::strin
   context_.batches.add(is_awaited ? kAwaitedChannel : kUnawaitedChannel,
                        context_.receipts.add_publish(), header, body,
                        /*needs_sync=*/is_awaited || origin == Origin::kPersistentSend,
-                       /*waits_for_space=*/!is_awaited);
+                       is_awaited ? WhenStalled::kReject : WhenStalled::kBlock);
   context_.receipts.add(receipt);
 }
 

@@ -441,12 +441,10 @@ def test_a_full_virtual_host_rejects_messages_and_can_be_emptied_on_the_same_ses
     sender, outcomes = session.sender(address), []
     eventually(lambda: outcomes.append(sender.send(message(bytes(50_000)))) or outcomes[-1] != ACCEPTED)
     assert outcomes[-1].kind == "rejected" and "small" in outcomes[-1].error.description
-    # A publisher that asks for no outcomes must still learn that its messages are lost.
+    # A publisher that asks for no outcomes waits instead.
     hasty = session.connection.session().sender(address, snd_settle_mode=SETTLED)
-    hasty.publish(message(b"lost"), settled=True)
-    closed = hasty.await_end()
-    assert closed.scope == "link" and "small" in closed.text
-    take(session.receiver(address), len(outcomes) - 1)
+    hasty.publish(message(b"waits"), settled=True)
+    assert bodies(take(session.receiver(address), len(outcomes)))[-1] == b"waits"
     eventually(lambda: sender.send(message(b"fits")) == ACCEPTED)
 
 

@@ -148,18 +148,17 @@ def test_a_drain_ends_while_the_node_is_down_and_the_link_resumes(broker, open_s
     assert receiver.receive().body == "kept"
 
 
-def test_a_publish_that_times_out_is_rejected_or_ends_its_presettled_link(make_cluster, open_session):
+def test_a_publish_that_times_out_is_rejected_and_a_presettled_one_waits(make_cluster, open_session):
     cluster = make_cluster(settings={"timeouts": {"shard_unavailable_timeout": "1s"}})
     queue, session = declare_on(cluster, "n2"), open_session(cluster)
     sender, hasty = session.sender(f"/queues/{queue}"), session.sender(f"/queues/{queue}", snd_settle_mode=SETTLED)
     cluster.kill("n2")
-    hasty.publish(message("lost"), settled=True)
+    hasty.publish(message("waits"), settled=True)
     outcome = sender.send(message("refused"))
     assert outcome.kind == "rejected" and outcome.error.info == {"queue": queue, "reason": "unavailable"}
-    closed = hasty.await_end()
-    assert closed.scope == "link" and closed.condition
     cluster.start("n2")
     eventually(lambda: sender.send(message("stored")) == ACCEPTED)
+    assert bodies(take(session.receiver(f"/queues/{queue}"), 2)) == ["waits", "stored"] and not hasty.closed
 
 
 def test_a_full_disk_rejects_messages_and_can_be_emptied_on_the_same_session(on_disks, open_session):  # noqa: F811

@@ -123,17 +123,17 @@ def test_a_waiting_channel_does_not_hold_up_the_others(make_cluster):
 
 
 @pytest.mark.separate_processes
-def test_a_publish_that_times_out_is_nacked_or_closes_the_connection(make_cluster):
+def test_a_publish_that_times_out_is_nacked_and_one_without_confirms_waits(make_cluster):
     cluster = make_cluster(nodes=1, settings={"timeouts": {"shard_unavailable_timeout": "200ms"}})
     confirming, plain = (Connection(cluster.address(listener="amqp")).channel() for _ in range(2))
     confirming.declare("q")
     confirming.call(spec.Confirm.Select())
     cluster.kill("n1")
-    for channel in confirming, plain:
+    for channel in plain, confirming:
         channel.publish("q")
     assert confirming.await_confirms([1]) == {1}
-    with pytest.raises(Closed, match="channel 0: 541"):
-        plain.receive()
+    cluster.start("n1")
+    assert plain.ready("q") == 1
 
 
 @pytest.mark.separate_processes

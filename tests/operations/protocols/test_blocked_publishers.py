@@ -1,8 +1,10 @@
-"""Publishes that nobody awaits are held while there is no space, because a close would lose them unnoticed."""
+"""Publishes that nobody awaits are held while they cannot be stored, because a close would lose them unnoticed."""
 
 import contextlib
+import json
 import re
-import signal
+import shlex
+import subprocess
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -14,9 +16,10 @@ import amqp10_client
 import stomp_client
 from amqp_client import Closed, Connection, properties
 from build_settings import SANITIZED
-from cluster import eventually, running_cluster
+from cluster import BIN, eventually, running_cluster
+from monitoring import Scrape
 from queue_helpers import bodies, pending, publish, status, take
-from small_disks import on_disks  # noqa: F401 (a fixture)
+from small_disks import disk_alarm, on_disks  # noqa: F401 (a fixture)
 from tenant_checks import memory_mib
 
 pytestmark = pytest.mark.slow
@@ -66,21 +69,6 @@ def has_blocked_connection(cluster):
     return any(connection["state"] == "blocked" for connection in cluster.get("connections"))
 
 
-@contextlib.contextmanager
-def full_disk(cluster, node="n1"):
-    def set_limit(limit):
-        cluster.config["storage"]["free_disk_limit"] = limit
-        cluster.write_config()
-        cluster.processes.get(node, cluster.processes["r1"]).send_signal(signal.SIGHUP)
-        eventually(lambda: cluster.get(f"nodes/{node}")["disk_free_alarm"] == (limit != "0"))
-
-    set_limit("16TiB")
-    try:
-        yield
-    finally:
-        set_limit("0")
-
-
 # ---- a full disk
 
 
@@ -94,7 +82,7 @@ def test_every_protocol_keeps_its_messages_for_as_long_as_a_disk_is_full(broker)
     link.wait(lambda: link.credit > 0)
     credit = link.credit
 
-    with full_disk(broker):
+    with disk_alarm(broker):
         send_all(plain, queues[0])
         expect(plain, spec.Connection.Blocked)
         for body in BODIES:
@@ -137,7 +125,7 @@ def test_a_held_message_is_stored_once_in_the_queues_of_a_full_node_and_of_anoth
     queues["both"] = declare(channel, arguments={"x-partitions": 4, "x-key-source": "routing-key"})
     for queue in queues.values():
         channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
-    with full_disk(cluster, "n2"):
+    with disk_alarm(cluster, "n2"):
         send_all(channel, "key", "amq.fanout")
         expect(channel, spec.Connection.Blocked)
         eventually(lambda: status(cluster, queues["n1"])["messages"])
@@ -149,7 +137,7 @@ def test_a_held_message_is_stored_once_in_the_queues_of_a_full_node_and_of_anoth
 def test_a_publisher_also_waits_for_the_disk_of_a_required_follower(make_cluster):
     cluster = make_cluster(replicas=2, settings=SETTINGS | {"shards": 2, "replication": {"min_in_sync": 2}})
     queue = declare(channel := open_channel(cluster))
-    with full_disk(cluster, "n1" if status(cluster, queue)["node"] == "n2" else "n2"):
+    with disk_alarm(cluster, "n1" if status(cluster, queue)["node"] == "n2" else "n2"):
         sent = []
 
         def publish_one():
@@ -184,7 +172,7 @@ def test_a_blocked_connection_acknowledges_until_its_window_is_full_and_is_then_
     for body in b"done", b"stuck":
         other.publish(jobs, body)
     done, _ = worker.receive(), worker.receive()
-    with full_disk(broker):
+    with disk_alarm(broker):
         worker.publish(results, b"held")
         expect(worker, spec.Connection.Blocked)
         worker.ack(done.method.delivery_tag)
@@ -208,7 +196,7 @@ def test_a_method_that_waits_on_another_channel_does_not_count_as_a_deadlock(bro
     consumer.consume(jobs)
     other.publish(jobs, b"slow")
     consumer.receive()
-    with full_disk(broker):
+    with disk_alarm(broker):
         publisher.publish(results, b"held")
         publisher.send(spec.Queue.Declare(queue=results, passive=True))
         expect(consumer, spec.Connection.Blocked)
@@ -221,7 +209,7 @@ def test_a_method_that_waits_on_another_channel_does_not_count_as_a_deadlock(bro
 def test_a_blocked_connection_whose_client_has_gone_is_closed(broker):
     channels = few, many, flood = [open_channel(broker) for _ in range(3)]
     queue = declare(few)
-    with full_disk(broker):
+    with disk_alarm(broker):
         few.publish(queue)
         send_all(many, queue)  # so that the router no longer reads this socket
         flood.connection.socket.settimeout(0.5)
@@ -242,7 +230,7 @@ def test_blocked_connections_leave_half_of_the_sessions_to_others(make_cluster):
     cluster = make_cluster(nodes=1, settings={"limits": {"max_sessions": 10, "max_sessions_per_user": 10}})
     channels = [open_channel(cluster) for _ in range(7)]
     queue = declare(channels[0])
-    with full_disk(cluster):
+    with disk_alarm(cluster):
         for channel in channels:
             channel.publish(queue, b"held")
             expect(channel, spec.Connection.Blocked)
@@ -269,7 +257,7 @@ def test_blocked_connections_leave_memory_to_others(make_cluster, size, are_clos
     queue, backlog = declare(reader), declare(reader)
     publish(cluster, backlog, [bytes(500_000)] * 20)
     before = memory_mib(cluster.processes["r1"], "VmHWM")
-    with full_disk(cluster), ThreadPoolExecutor(len(channels)) as pool:
+    with disk_alarm(cluster), ThreadPoolExecutor(len(channels)) as pool:
         list(pool.map(flood, channels))
         reader.consume(backlog)
         take(reader, 20)
@@ -305,19 +293,131 @@ def test_a_full_virtual_host_blocks_a_publisher_until_there_is_space(make_cluste
     assert [channel.get("q").body for _ in BODIES] == BODIES
 
 
-def test_a_virtual_host_that_stays_full_closes_the_publisher_after_the_timeout(broker):
+def test_a_publisher_outlasts_the_timeout_in_a_full_virtual_host_but_gives_up_its_deliveries(broker):
     filler, channel = full_vhost(broker, "tight")
-    stomp = stomp_client.Client(broker.address(listener="stomp"), host="tight")
-    started = time.monotonic()
-    stomp.send("SEND", destination="/amq/queue/q")
+    stomp, worker = stomp_client.Client(broker.address(listener="stomp"), host="tight"), open_channel(broker, "tight")
+    stomp.send("SEND", b"stomp", destination="/amq/queue/full")
     send_all(channel, "q")
     expect(channel, spec.Connection.Blocked)
-    with pytest.raises(Closed, match="channel 0: 506 .*max_bytes"):
-        channel.receive()
-    assert stomp.wait_closed() is None
-    # The timeout does not start again for each message.
-    assert 0.9 * TIMEOUT <= time.monotonic() - started < 10 * TIMEOUT and filler.ready("q") == 0
-    broker.wait_for_log("r1", "event=blocked_publishes_dropped .*max_bytes")
+    worker.consume("full")
+    worker.receive()
+    send_all(worker, "full")
+    with pytest.raises(Closed, match="channel 0: 506 .*separate connections"):  # after the timeout
+        while True:
+            worker.receive()
+    assert "because virtual host 'tight' is full" in broker.segue("status")
+    eventually(lambda: (message := filler.get("full")) and message.body == b"stomp")
+    expect(channel, spec.Connection.Unblocked)
+    assert channel.ready("q") == len(BODIES)
+    stomp.disconnect()
+
+
+# ---- a node that is down
+
+
+def declare_on(cluster, channel, node, **options):
+    """Declares a queue on the node, and binds it to amq.fanout."""
+    while status(cluster, queue := declare(channel, **options))["node"] != node:
+        pass
+    channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
+    return queue
+
+
+def await_timeout(channel, queue):
+    """Returns once a publish that is newer than all others has been rejected."""
+    channel.call(spec.Confirm.Select())
+    channel.publish(queue)
+    assert channel.await_confirms([1]) == {1}
+
+
+@pytest.mark.separate_processes
+def test_every_protocol_keeps_its_messages_for_as_long_as_the_only_node_is_down(make_cluster):
+    cluster = make_cluster(nodes=1, stomp=True, settings=SETTINGS)
+    direct, routed, confirming = (open_channel(cluster) for _ in range(3))
+    queues = [declare(direct) for _ in range(4)]
+    routed.call(spec.Queue.Bind(queue=queues[1], exchange="amq.fanout"))
+    stomp = stomp_client.Client(cluster.address(listener="stomp"))
+    session = amqp10_client.Connection(cluster.address(listener="amqp")).session()
+    link = session.sender(f"/queues/{queues[3]}", snd_settle_mode=amqp10_client.SETTLED)
+    link.wait(lambda: link.credit > 0)
+    cluster.kill("n1")
+    cluster.wait_for_log("r1", "event=node_down")
+    send_all(direct, queues[0])
+    send_all(routed, "", "amq.fanout")  # these wait for the catalog
+    for body in BODIES:
+        stomp.send("SEND", body, destination=f"/amq/queue/{queues[2]}")
+    link.publish(amqp10_client.message(BODIES[0]), settled=True)
+    await_timeout(confirming, queues[0])
+    assert "Publishes wait on 4 connections, because node n1 is down" in cluster.segue("status", code=1)
+    cluster.start("n1")
+    for queue in queues[:3]:
+        assert_stored_once(cluster, queue)
+    assert_stored_once(cluster, queues[3], BODIES[:1])
+    for channel in direct, routed:
+        expect(channel, spec.Connection.Blocked)
+        expect(channel, spec.Connection.Unblocked)
+
+
+@pytest.mark.separate_processes
+def test_status_names_the_commands_that_end_the_wait_for_a_catalog_leader_that_is_gone(make_cluster):
+    def command_in_status(pattern):
+        def find():
+            return re.search(f"`({pattern}[^`]*)`", cluster.segue("status", code=1))
+        return shlex.split(eventually(find)[1])
+
+    cluster = make_cluster(routers=2, settings=SETTINGS)
+    bystander, local = open_channel(cluster), open_channel(cluster)
+    remote = Connection(cluster.address("r2", "amqp")).channel()
+    lost, alive = (declare_on(cluster, local, node) for node in ("n1", "n2"))
+    cluster.wipe("n1")
+    for channel in local, remote:
+        send_all(channel, lost)
+    await_timeout(open_channel(cluster), lost)
+    cause = {"reason": "shard_unavailable", "node": "n1", "vhost": "", "connections": 1}
+    eventually(lambda: json.loads(cluster.segue("status", "--json", code=1))["blocked_connections"]
+               == [cause | {"router": router} for router in ("r1", "r2")])
+
+    assert cluster.segue(*command_in_status("segue connection")[1:]).count("closed") == 2
+    for channel in local, remote:
+        with pytest.raises(Closed, match="channel 0: 320 .*operator"):
+            channel.receive()
+    cluster.wait_for_log("r2", "event=blocked_publishes_dropped .*operator")
+    assert "Publishes wait" not in cluster.segue("status", code=1)
+    bystander.publish(alive, b"served")
+    assert bystander.get(alive).body == b"served"
+
+    # An empty replacement ends the wait without dropping the waiting messages.
+    send_all(bystander, lost)
+    program, *arguments = command_in_status("segue-node")
+    subprocess.run([BIN / program, *arguments], cwd=cluster.directory, check=True)
+    cluster.start("n1")
+    assert_stored_once(cluster, lost)
+
+
+@pytest.mark.separate_processes
+@pytest.mark.parametrize("has_lasting_queue", [False, True])
+def test_only_the_copies_for_temporary_queues_on_a_dead_node_time_out(make_cluster, has_lasting_queue):
+    # With two shards, the lasting queue shares its batches with the temporary ones.
+    cluster = make_cluster(settings={"shards": 2, "timeouts": SETTINGS["timeouts"]}
+                           | ({} if has_lasting_queue else {"limits": SETTINGS["limits"]}))
+    owner, publisher = open_channel(cluster), open_channel(cluster)
+    alive = declare_on(cluster, owner, "n1")
+    for options in {"exclusive": True}, {"auto_delete": True}, {"durable": False}:
+        declare_on(cluster, owner, "n2", **options)
+    lasting = has_lasting_queue and declare_on(cluster, owner, "n2")
+    cluster.kill("n2")
+    cluster.wait_for_log("r1", "event=node_down")
+    send_all(publisher, "", "amq.fanout")
+    expect(publisher, spec.Connection.Blocked)
+    assert_stored_once(cluster, alive)
+    eventually(lambda: Scrape(cluster, "r1")("segue_router_dropped_copies_total", reason="node_down") == 300)
+    cluster.wait_for_log("r1", "event=temporary_copies_dropped .*n2")
+    if lasting:
+        assert has_blocked_connection(cluster)
+        cluster.start("n2")
+        assert_stored_once(cluster, lasting)
+    expect(publisher, spec.Connection.Unblocked)
+    publisher.connection.close()
 
 
 # ---- basic.get
@@ -340,7 +440,7 @@ def test_a_get_waits_only_for_its_own_connection_and_queue_and_only_for_a_second
 
     sender, stranger = open_channel(broker), open_channel(broker)
     receiver, queue, other = sender.connection.channel(), declare(sender), declare(sender)
-    with full_disk(broker):
+    with disk_alarm(broker):
         sender.publish(queue, b"held")
         expect(sender, spec.Connection.Blocked)
         assert 0.9 <= seconds_until_empty(receiver, queue) < 10

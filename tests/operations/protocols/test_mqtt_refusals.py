@@ -18,8 +18,8 @@ pytestmark = pytest.mark.slow
 QUOTA_EXCEEDED = 0x97
 
 
-def dropped(cluster):
-    return Scrape(cluster, "r1")("segue_router_mqtt_discarded_messages_total", reason="no_space")
+def held(cluster):
+    return Scrape(cluster, "r1")("segue_router_held_messages")
 
 
 def consume_despite_refusals(cluster, version, **login):
@@ -43,14 +43,13 @@ def consume_despite_refusals(cluster, version, **login):
 
 
 def fill(cluster, body, **login):
-    """Fills the session "service" until a QoS 0 message is dropped. Its backlog has QoS 1."""
+    """Fills the session "service" until a QoS 0 message is held. Its backlog has QoS 1."""
     service = keep(cluster, "service", **login)
     service.subscribe("data", "status", qos=1)
     service.disconnect()
-    before = dropped(cluster)
     with connect(cluster, **login) as sensor:
         for _ in range(5000):
-            if dropped(cluster) > before:
+            if held(cluster) > 0:
                 return sensor.ping()
             sensor.send_publish("data", body, qos=1)
             sensor.send_publish("data")

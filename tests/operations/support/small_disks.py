@@ -1,8 +1,12 @@
 """A fixture for clusters whose disks can fill. Each node gets a small tmpfs, which needs permission to mount."""
 
+import contextlib
+import signal
 import subprocess
 
 import pytest
+
+from cluster import eventually
 
 STORAGE = {"free_disk_limit": "16MiB", "checkpoint_wal_bytes": "4MiB"}
 
@@ -27,3 +31,19 @@ def on_disks(make_cluster):
     yield make
     for directory in mounted:
         subprocess.run(["umount", "--lazy", directory], check=True)
+
+
+@contextlib.contextmanager
+def disk_alarm(cluster, node="n1"):
+    """Raises free_disk_limit above the free space, which needs no small disk."""
+    def set_limit(limit):
+        cluster.config["storage"]["free_disk_limit"] = limit
+        cluster.write_config()
+        cluster.processes.get(node, cluster.processes["r1"]).send_signal(signal.SIGHUP)
+        eventually(lambda: cluster.get(f"nodes/{node}")["disk_free_alarm"] == (limit != "0"))
+
+    set_limit("16TiB")
+    try:
+        yield
+    finally:
+        set_limit("0")

@@ -71,6 +71,20 @@ class PublishQueuesTest : public RouterFixture {
     const_cast<CatalogView&>(router->catalog()).set_lease_end(wall_ms);
   }
 
+  /// Lets more than the timeout pass, and keeps the session open.
+  void outlast_timeout() {
+    const TimePoint end =
+        clock.now() + config.timeouts.shard_unavailable_timeout + std::chrono::seconds(1);
+    while (clock.now() < end) {
+      v1::ClientFrame heartbeat;
+      heartbeat.mutable_heartbeat();
+      client->send(heartbeat);
+      advance(std::chrono::milliseconds(500));
+    }
+  }
+  const PublishLedger& ledger() { return *router->session_core().find(session)->ledger(); }
+  bool is_blocked() { return ledger().is_blocked(clock.now()); }
+
   /// Answers n1's requests as for empty queues, and returns the number of gets among them.
   int answer_gets() {
     int count = 0;
@@ -128,8 +142,8 @@ TEST_F(PublishQueuesTest, PublishesStayBehindOneThatWaitsForTheCatalog) {
 
 TEST_F(PublishQueuesTest, RequestsOvertakePublishesThatWaitForSpace) {
   report_usage(1000);
-  publish(session, {{"", "a", "1"}}, {.waits_for_space = true});
-  publish(session, {{"", "a", "2"}}, {.waits_for_space = true});
+  publish(session, {{"", "a", "1"}}, {.when_stalled = WhenStalled::kBlock});
+  publish(session, {{"", "a", "2"}}, {.when_stalled = WhenStalled::kBlock});
   v1::Request purge;
   purge.mutable_queue_purge()->set_name("a");
   client->request(1, purge);
@@ -137,6 +151,77 @@ TEST_F(PublishQueuesTest, RequestsOvertakePublishesThatWaitForSpace) {
   EXPECT_EQ(store(), "");
   report_usage(0);
   EXPECT_EQ(store(), "12");
+}
+
+TEST_F(PublishQueuesTest, APublishThatCannotBeRejectedBlocksOnlyAfterTheTimeout) {
+  node_state("n1", "memory");
+  publish(session, {{"", "a", "1"}}, {.when_stalled = WhenStalled::kBlock});
+  publish(session, {{"", "a", "2"}});
+  advance(std::chrono::seconds(2));
+  EXPECT_FALSE(is_blocked());
+  outlast_timeout();
+  EXPECT_TRUE(is_blocked());
+  node_state("n1", "");
+  EXPECT_EQ(store(), "1");
+}
+
+TEST_F(PublishQueuesTest, AShortageOfMemoryDropsNoCopyForATemporaryQueue) {
+  const v1::SessionOwner owner;
+  create_queue("temporary", 0, &owner);
+  node_state("n1", "memory");
+  publish(session, {{"", "temporary", "1"}}, {.when_stalled = WhenStalled::kBlock});
+  outlast_timeout();
+  down("n1");
+  advance(std::chrono::seconds(1));
+  up("n1");
+  EXPECT_EQ(store(), "1");
+}
+
+TEST_F(PublishQueuesTest, AHeldPublishFreesItsWindowAndOutlastsItsSession) {
+  node_state("n1", "memory");
+  publish(session, {{"", "a", "1"}}, {.when_stalled = WhenStalled::kHold});
+  publish(session, {{"", "a", "2"}}, {.when_stalled = WhenStalled::kHoldRetained});
+  advance(std::chrono::seconds(1));
+  EXPECT_EQ(ledger().unconfirmed(), 1u);
+  outlast_timeout();
+  EXPECT_EQ(ledger().memory_bytes(), 0u);
+  EXPECT_FALSE(is_blocked());
+  publish(session, {{"", "b", "3"}}, {.when_stalled = WhenStalled::kHold});
+  router->session_core().find(session)->close(Code::kConnectionForced, "test");
+  advance(std::chrono::seconds(1));
+  node_state("n1", "");
+  EXPECT_EQ(store(), "123");
+  EXPECT_EQ(router->retained_count(), 0u);
+}
+
+TEST_F(PublishQueuesTest, AHeldPublishFollowsAResizeAfterItsSessionHasEnded) {
+  const auto resize = [&](std::uint64_t id) {
+    v1::Partition& partition = queues["a"].partitions().empty()
+                                   ? *queues["a"].add_partitions()
+                                   : *queues["a"].mutable_partitions(0);
+    partition.set_id(id);
+    partition.set_count(1);
+    *next_entry().add_changes()->mutable_queue_updated() = queues["a"];
+    feed();
+  };
+  resize(100);
+  node_state("n1", "memory");
+  publish(session, {{"", "a", "1"}}, {.when_stalled = WhenStalled::kHold});
+  advance(std::chrono::seconds(1));
+  node_state("n1", "");
+  v1::NodeFrame frame;
+  v1::ShardConfirm& answer = *frame.mutable_confirms()->add_confirms();
+  answer.set_batch_id(n1.publishes().at(0).publish.batch_id());
+  v1::QueueRefusal& refusal = *answer.add_refusals();
+  refusal.set_queue_id(100);
+  refusal.set_sealed(true);
+  refusal.add_messages(0);
+  from_node("n1", frame);
+  router->session_core().find(session)->close(Code::kConnectionForced, "test");
+  router->end_iteration();
+  resize(200);
+  EXPECT_EQ(store(), "1");
+  EXPECT_EQ(router->retained_count(), 0u);
 }
 
 TEST_F(PublishQueuesTest, RetainedMessagesLeaveInTheOrderOfTheirCopies) {
@@ -165,7 +250,7 @@ TEST_F(PublishQueuesTest, AnEmptyGetWaitsForAPublishThatWaitsForTheCatalog) {
 
 TEST_F(PublishQueuesTest, AnEmptyGetWaitsForAPublishThatWaitsForSpace) {
   report_usage(1000);
-  publish(session, {{"", "a", "1"}}, {.waits_for_space = true});
+  publish(session, {{"", "a", "1"}}, {.when_stalled = WhenStalled::kBlock});
   expect_waiting_get();
   report_usage(0);
   expect_repeated_get("1");
@@ -210,7 +295,7 @@ TEST_F(PublishQueuesTest, AnEmptyGetStopsWaitingOnceThePublishIsRoutedElsewhere)
 
 TEST_F(PublishQueuesTest, AnEmptyGetWaitsForAtMostASecond) {
   report_usage(1000);
-  publish(session, {{"", "a", "1"}}, {.waits_for_space = true});
+  publish(session, {{"", "a", "1"}}, {.when_stalled = WhenStalled::kBlock});
   expect_waiting_get();
   advance(std::chrono::seconds(1));
   EXPECT_EQ(answer_gets(), 1);

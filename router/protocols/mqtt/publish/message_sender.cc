@@ -28,25 +28,32 @@ NumberRange MessageSender::send(const v1::MessageHeader& header, std::string_vie
   (void)header.SerializeToString(&serialized);
   const std::uint64_t first = next_seq_++;
   if (!header.properties().mqtt().retain()) {
-    batches_.add(kMessages, first, serialized, body, needs_sync);
+    batches_.add(kMessages, first, serialized, body, needs_sync,
+                 needs_sync ? WhenStalled::kReject : WhenStalled::kHold);
     return {first, first};
   }
   const std::string copy = retained_header(header, topic, !body.empty()).SerializeAsString();
   SharedBytes kept = body.keep();
-  batches_.add_retained(kMessages, first, copy, serialized, kept, needs_sync);
+  const WhenStalled when_stalled = needs_sync ? WhenStalled::kReject : WhenStalled::kHoldRetained;
+  batches_.add_retained(kMessages, first, copy, serialized, kept, needs_sync, when_stalled);
   std::string key = (client_.vhost + '\0').append(topic);
-  const Copy& pending = copies_[first] = {std::move(key), serialized, std::move(kept),
-                                          services_.time.now, services_.fences.clock().now()};
+  const Copy& pending = copies_[first] = {std::move(key),
+                                          serialized,
+                                          std::move(kept),
+                                          services_.time.now,
+                                          services_.fences.clock().now(),
+                                          when_stalled};
   services_.newest_copies[pending.key] = &pending;
   bytes_ += pending.memory_bytes();
   return {first, next_seq_++};
 }
 
 void MessageSender::repeat(v1::MessageHeader header, BodyView body, std::uint64_t since,
-                           std::uint64_t report_as) {
+                           std::uint64_t report_as, WhenStalled when_stalled) {
   header.mutable_properties()->mutable_mqtt()->set_repeats_since(since);
   ++next_seq_;
-  batches_.add(kRepeats, report_as, header.SerializeAsString(), body, /*needs_sync=*/true);
+  batches_.add(kRepeats, report_as, header.SerializeAsString(), body, /*needs_sync=*/true,
+               when_stalled);
   batches_.flush();  // within one batch, a channel's numbers must be consecutive
 }
 
@@ -75,7 +82,7 @@ void MessageSender::on_confirm(const v1::Confirm& confirm, const OnOutcome& on_o
   for (const auto& [seq, copy] : late) {
     v1::MessageHeader header;
     SEGUE_CHECK(header.ParseFromString(copy.header));
-    repeat(std::move(header), copy.body, copy.cluster_time, /*report_as=*/seq);
+    repeat(std::move(header), copy.body, copy.cluster_time, /*report_as=*/seq, copy.when_stalled);
   }
 }
 

@@ -28,13 +28,14 @@ class MessageSender {
   MessageSender& operator=(const MessageSender&) = delete;
 
   std::uint64_t next_seq() const { return next_seq_; }
-  /// Returns the sequence numbers of the copy, if there is one, and of the message.
+  /// Returns the sequence numbers of the copy, if there is one, and of the message. A message that
+  /// needs no sync has QoS 0, and is held if it cannot be stored.
   NumberRange send(const v1::MessageHeader& header, std::string_view topic, BodyView body,
                    bool needs_sync);
   /// Repeats a retained message that was first published at the cluster time `since`. Its outcome
   /// is reported as that of the sequence number `report_as`.
-  void repeat(v1::MessageHeader header, BodyView body, std::uint64_t since,
-              std::uint64_t report_as);
+  void repeat(v1::MessageHeader header, BodyView body, std::uint64_t since, std::uint64_t report_as,
+              WhenStalled when_stalled = WhenStalled::kReject);
   /// Keeps late copies from causing repetitions.
   void suppress_repeats() { repeats_ = false; }
 
@@ -54,6 +55,7 @@ class MessageSender {
     SharedBytes body;
     TimePoint sent_at;
     std::uint64_t cluster_time;
+    WhenStalled when_stalled;
 
     std::uint64_t memory_bytes() const;
   };

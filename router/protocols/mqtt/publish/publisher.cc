@@ -2,6 +2,7 @@
 
 #include "common/names/mqtt_names.h"
 #include "common/names/mqtt_topics.h"
+#include "router/base/errors.h"
 #include "router/catalog/connection_fences.h"
 #include "router/rabbitmq/rules.h"
 
@@ -187,7 +188,8 @@ void Publisher::on_error(NumberRange seqs, const v1::Error& error) {
   for (std::uint64_t seq = seqs.first; seq <= seqs.last; ++seq) {
     if (unanswered_.contains(seq)) {
       errors_.emplace(seq, outcome);
-    } else if (outcome->full != Outcome::Full::kNothing) {
+    } else if (outcome->full != Outcome::Full::kNothing ||
+               router::is_temporary(code_from_number(error.code()))) {
       // A retained message counts once, whether its copy, the message itself or both are refused.
       if (!counted_.contains(seq)) ++context_.services.discards.no_space;
       if (sender_.is_copy(seq)) counted_.add({seq + 1, seq + 1});
