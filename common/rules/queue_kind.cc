@@ -49,6 +49,11 @@ bool has_private_name(const v1::QueueDefinition& queue) {
          queue.name().starts_with(kStompQueuePrefix) || is_mqtt_session_queue(queue.name());
 }
 
+bool is_subscriber_queue(const v1::QueueDefinition& queue) {
+  return !queue.durable() || queue.exclusive() || queue.auto_delete() ||
+         is_mqtt_session_queue(queue.name());
+}
+
 KindDecision decide_kind(const v1::QueueDefinition& queue) {
   KindDecision decision;
   QueueKind& kind = decision.kind;

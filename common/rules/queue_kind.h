@@ -72,6 +72,9 @@ bool forbids_partitions(const v1::QueueDefinition& queue);
 /// reply queue is the permission to publish to it, and a session's name identifies a device.
 bool has_private_name(const v1::QueueDefinition& queue);
 
+/// Returns true if the queue exists for a subscriber, whose absence must not stop its publishers.
+bool is_subscriber_queue(const v1::QueueDefinition& queue);
+
 /// Derives a queue's kind from its arguments, which may include those from its policies. Settles
 /// the clashes between them.
 KindDecision decide_kind(const v1::QueueDefinition& queue);

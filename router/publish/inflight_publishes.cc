@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "common/names/fence_key.h"
-#include "common/names/mqtt_names.h"
 #include "common/proto_helpers/throttle.h"
+#include "common/rules/queue_kind.h"
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -36,12 +36,6 @@ constexpr Duration kThrottleReportInterval = std::chrono::milliseconds(200);
 // While HeldPublishes is full, a shard may stall for this long before messages are dropped. Until
 // then, their sessions slow down, so that a failover or a burst loses nothing.
 constexpr Duration kLosslessStall = std::chrono::seconds(5);
-
-// Returns true if the queue exists for a subscriber, whose absence must not stop its publishers.
-bool is_subscriber_queue(const v1::QueueDefinition& queue) {
-  return !queue.durable() || queue.exclusive() || queue.auto_delete() ||
-         is_mqtt_session_queue(queue.name());
-}
 
 // Returns the part of the node's window that a publish occupies. Credit ignores headers, but large
 // ones must not pile up in the socket to a slow node, where closing their session cannot free them.

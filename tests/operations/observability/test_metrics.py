@@ -139,13 +139,13 @@ def test_the_age_follows_the_oldest_ready_message(make_cluster):
     cluster.segue("consume", "orders", "--count", 1)
     assert_arrived_between(times[1], time.time())
 
+    stopped = time.time()
     cluster.stop("n1")
-    restarted = time.time()
     cluster.start("n1")
     scrape = wait_for(cluster, "segue_queue_ready_messages", 1)
     assert scrape("segue_node_disk_used_bytes", kind="segments") > 0
     assert scrape("segue_node_published_messages_total") == 0
-    assert_arrived_between(restarted, time.time())
+    assert_arrived_between(times[0], stopped)
     cluster.segue("consume", "orders", "--count", 1)
     wait_for(cluster, "segue_node_oldest_message_age_seconds", 0)
 
@@ -193,5 +193,6 @@ def test_metrics_on_loopback_check_the_host(make_cluster):
         def status(path, host):
             return fetch(cluster.address(member, "metrics"), "GET", path, headers={"Host": host}).status
 
-        assert [status("/metrics", host) for host in ("localhost:1", "broker.example", "other.example")] == [200, 200, 421]
+        hosts = "localhost:1", "broker.example", "other.example"
+        assert [status("/metrics", host) for host in hosts] == [200, 200, 421]
         assert status("/readyz", "other.example") == 200

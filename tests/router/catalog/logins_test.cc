@@ -66,7 +66,7 @@ TEST_F(Logins, AppliesTheEntireFeedBeforeAdmittingSessions) {
   user.set_password_hash(hash_password("ann"));
   user.set_administrator(true);
   from_node("n1", frame);
-  EXPECT_EQ(client.next_close(), number(Code::kConnectionForced));
+  EXPECT_EQ(client.next_close(), number(Code::kAccessRefused));
 }
 
 TEST_F(Logins, AProvisionalSessionCannotChangeTheCatalogAndClosesIfUsersExist) {

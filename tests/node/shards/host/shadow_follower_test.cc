@@ -131,6 +131,7 @@ class ShadowRun {
       // Replicas discard elapsed backoffs and expired ids at different times.
       lane.clear_resting();
       lane.clear_dedupe();
+      lane.clear_arrivals();  // each replica reads its own clock
       std::string& text = parts[lane.queue_id()] = lane.ShortDebugString();
       for (const Sequence sequence : node.disk.stored_sequences(QueueId{lane.queue_id()})) {
         text += fmt::format(" {}", sequence.value);
