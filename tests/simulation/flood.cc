@@ -97,8 +97,9 @@ void Flood::delete_queues() {
 }
 
 Duration Flood::act() {
-  for (std::uint64_t consumer = 1; consuming_ && consumer <= queues_.size(); ++consumer) {
-    if (subscribed_.insert(consumer).second) subscribe(consumer);
+  for (const std::string& queue : queues_) {
+    const auto reads_it = [&](const auto& consumer) { return consumer.second == queue; };
+    if (consuming_ && std::ranges::none_of(subscribed_, reads_it)) subscribe(queue);
   }
   if (!filling_) return 200ms;
   if (unconfirmed_.size() < kFloodWindow) {
@@ -127,9 +128,11 @@ void Flood::publish(std::uint64_t seq) {
   send(std::move(frame), std::move(body));
 }
 
-void Flood::subscribe(std::uint64_t consumer) {
+void Flood::subscribe(const std::string& queue) {
+  const std::uint64_t consumer = ++last_consumer_;
+  subscribed_[consumer] = queue;
   v1::Request request;
-  request.mutable_consume()->set_queue(queues_[consumer - 1]);
+  request.mutable_consume()->set_queue(queue);
   request.mutable_consume()->set_consumer(consumer);
   request.mutable_consume()->set_prefetch_count(4);
   call(std::move(request), [this, consumer](const v1::Reply& reply) {

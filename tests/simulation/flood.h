@@ -45,7 +45,7 @@ class Flood final : public Client {
   void on_open() override;
   void on_frame(const v1::RouterFrame& frame, std::string_view bodies) override;
   void publish(std::uint64_t seq);
-  void subscribe(std::uint64_t consumer);
+  void subscribe(const std::string& queue);
   void acknowledge(const v1::Deliver& deliver, std::string_view bodies);
   void delete_queues();
 
@@ -58,7 +58,8 @@ class Flood final : public Client {
   std::map<std::uint64_t, std::string> unconfirmed_;  // the queue of each message
   std::set<std::uint64_t> confirmed_;
   std::set<std::uint64_t> delivered_;
-  std::set<std::uint64_t> subscribed_;  // a consumer's id is the index of its queue plus 1
+  std::uint64_t last_consumer_ = 0;  // a session cannot use a number twice, even after a failure
+  std::map<std::uint64_t, std::string> subscribed_;  // the queue of each consumer
 };
 
 }  // namespace segue::simulation
