@@ -304,7 +304,8 @@ timeouts:
   # How long one unreachable router suspends the automatic deletion of queues.
   # Unit: duration. From 0 to 365d. Default: 15m.
   router_absence: 15m
-  # How long publishes wait for an unavailable node before they are rejected.
+  # How long publishes wait for an unavailable node before they are rejected. Those without confirms
+  # wait longer, except for their copies for non-durable queues and subscribers.
   # Unit: duration. From 0 to 1d. Default: 30s.
   shard_unavailable_timeout: 30s
   # Timeout for requests such as declare, bind and get.

@@ -23,6 +23,8 @@ class VhostSessions {
   /// Returns the connection to `vhost`. On failure, prints the error, sets `exit_code` and returns
   /// null.
   client::Connection* in(const std::string& vhost, int& exit_code);
+  /// Closes all connections except own(). in() opens them again.
+  void close_others() { others_.clear(); }
 
  private:
   Console& console_;

@@ -369,7 +369,7 @@ std::string wait_cause(const v1::ClusterStatusOk& cluster, const v1::BlockedSess
       find_node(cluster, awaits_catalog ? cluster.catalog_leader() : blocked.cause().node());
   if (awaited == nullptr || awaited->connected()) {
     return awaits_catalog ? "their router cannot reach the catalog leader."
-                          : "their router cannot reach a shard.";
+                          : "a shard is unavailable.";
   }
   const std::string down = fmt::format("node {} is down.", printable(awaited->id()));
   if (std::ranges::any_of(cluster.shards(), has_replicas)) return down;
@@ -399,8 +399,8 @@ std::string waiting_publishes(const v1::ClusterStatusOk& cluster) {
     out += fmt::format("\nPublishes wait on {}, because {}", counted(count, "connection"), cause);
   if (connections.empty()) return out;
   return out +
-         "\nTo end the wait now and drop the waiting messages, run `segue connection close "
-         "--blocked`.";
+         "\nTo close these connections now and drop their waiting publishes, run `segue connection "
+         "close --blocked`.";
 }
 
 std::string blocked_sessions_json(const v1::ClusterStatusOk& cluster) {

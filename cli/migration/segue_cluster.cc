@@ -109,6 +109,8 @@ Result<Imported> SegueCluster::import(const Definitions& wanted, bool dry_run) {
   if (outcome.exit_code) return unfinished;
   if (console_.stop_requested()) return interrupted_import();
   if (!dry_run && current->users.empty() && !wanted.users.empty()) {
+    // The first user has closed these, and they may have reconnected before their own user existed.
+    sessions_.close_others();
     console_.note(
         "segue: the cluster now has RabbitMQ's users; set SEGUE_USER and SEGUE_PASSWORD for "
         "further commands");

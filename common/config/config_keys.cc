@@ -259,7 +259,8 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "How long one unreachable router suspends the automatic deletion of queues.",
      SEGUE_FIELD(timeouts.router_absence)},
     {"timeouts.shard_unavailable_timeout", kDuration, false, "30s", 0, kDay, "",
-     "How long publishes wait for an unavailable node before they are rejected.",
+     "How long publishes wait for an unavailable node before they are rejected. Those without "
+     "confirms wait longer, except for their copies for non-durable queues and subscribers.",
      SEGUE_FIELD(timeouts.shard_unavailable_timeout)},
     {"timeouts.request", kDuration, false, "10s", 100, kHour, "",
      "Timeout for requests such as declare, bind and get.", SEGUE_FIELD(timeouts.request)},

@@ -24,7 +24,7 @@ constexpr std::uint64_t kInitialWindowBytes = 4 << 20;
 // that the client receives the error before its own timeout expires.
 constexpr Duration kWaitForAnyNode = std::chrono::seconds(1);
 constexpr Duration kRevocationGracePeriod = std::chrono::seconds(1);
-// The command that has created the first user counts as finished after this long without a request.
+// The command that has created the first users counts as finished after this long without another.
 constexpr Duration kFirstUserIdleTime = std::chrono::seconds(10);
 
 }  // namespace
@@ -297,7 +297,9 @@ std::uint64_t SessionCore::request(Session& session, v1::Request& request) {
     close_without_catalog(session);
     return 0;
   }
-  if (session.revocation() && session.user_creations() > 0)
+  // An import ends with the users and their permissions.
+  if (session.revocation() && session.user_creations() > 0 &&
+      (request.has_set_user() || request.has_set_permission()))
     session.revocation()->deadline = time_.now + kFirstUserIdleTime;
   PublishQueues& queues = paths_.publish.queues();
   const std::uint64_t end_seq = session.ledger()->received_end();

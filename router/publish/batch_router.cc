@@ -103,7 +103,7 @@ void BatchRouter::on_tick() {
 bool BatchRouter::awaits_catalog(const ReceivedBatch& received) const {
   if (is_current(received.time.wall_ms)) return false;
   if (received.when_stalled == WhenStalled::kBlock) return true;
-  if (may_be_held(received.when_stalled)) return context_.time.now < current_at_ + context_.timeout;
+  if (may_be_held(received.when_stalled)) return !has_lost_catalog();
   return context_.catalog.complete() && context_.time.now < received.time.now + context_.timeout;
 }
 

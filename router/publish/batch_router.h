@@ -26,6 +26,8 @@ class BatchRouter {
   /// Counts and traces a batch whose routes are known.
   void report_routes(const IncomingBatch& incoming);
   TraceTable& traces() { return traces_; }
+  /// Returns true if the catalog has not been known to be current for the whole timeout.
+  bool has_lost_catalog() const { return context_.time.now >= current_at_ + context_.timeout; }
   void on_tick();
 
  private:

@@ -638,9 +638,10 @@ bool InflightPublishes::keep_waiting(Backlog& backlog, PendingPublish& publish) 
     }
   }
   if (may_be_held(publish.when_stalled)) return hold_if_due(backlog, publish);
-  // Too many blocked sessions are closed, so a short outage must not count.
-  const TimePoint since = std::max(publish.waiting_since, backlog.last_reply_at);
-  if (lacks_space(backlog) || (!available(backlog) && time_.now - since >= timeout_)) {
+  // Too many blocked sessions are closed, so a short outage must not count. The time counts for the
+  // shard, or clients that reconnect could take all sessions.
+  if (lacks_space(backlog) ||
+      (!available(backlog) && backlog.stalled_since <= time_.now - timeout_)) {
     publish.ledger->report_blocked(time_.now);
     publish.header_window.reset();  // which the virtual host's other publishes need
   }
@@ -671,10 +672,12 @@ void InflightPublishes::drop_temporary_copies(Backlog& backlog, PendingPublish& 
   if (std::exchange(publish.targets_checked_at, catalog_.index()) == catalog_.index()) return;
   auto& targets = *publish.wire.mutable_targets();
   std::uint64_t copies = 0;
+  std::string_view example;
   const auto drop = [&](const v1::QueueTarget& target) {
     const v1::QueueDefinition* const queue = catalog_.state().find_queue(
         target.is_partition() ? publish.partition_of : QueueId(target.queue_id()));
     if (queue != nullptr && !is_subscriber_queue(*queue)) return false;
+    if (queue != nullptr) example = queue->name();
     copies += target.messages().empty() ? publish.count
                                         : static_cast<std::uint32_t>(target.messages_size());
     return true;
@@ -682,8 +685,9 @@ void InflightPublishes::drop_temporary_copies(Backlog& backlog, PendingPublish& 
   targets.erase(std::remove_if(targets.begin(), targets.end(), drop), targets.end());
   dropped_copies_ += copies;
   if (copies == 0 || std::exchange(backlog.has_logged_drop, true)) return;
-  log_.warn("temporary_copies_dropped",
-            {{"shard", backlog.shard.value}, {"reason", unavailable_reason(backlog)}});
+  log_.warn("temporary_copies_dropped", {{"shard", backlog.shard.value},
+                                         {"first_queue", example},
+                                         {"reason", unavailable_reason(backlog)}});
 }
 
 void InflightPublishes::review_unsent(Backlog& backlog) {

@@ -61,7 +61,11 @@ PublishWait PublishPath::advance(IncomingBatch& incoming) {
   if (incoming.phase == Phase::kNew) {
     quota_.release_if_freed(incoming.session.identity().vhost);
     const PublishWait cause = incoming.deferred_for;
-    if (cause == PublishWait::kCatalog && router_.awaits_catalog(incoming.received)) return cause;
+    if (cause == PublishWait::kCatalog && router_.awaits_catalog(incoming.received)) {
+      if (incoming.received.when_stalled == WhenStalled::kBlock && router_.has_lost_catalog())
+        incoming.session.ledger()->report_blocked(context_.time.now);
+      return cause;
+    }
     if (cause == PublishWait::kQuota && quota_.awaits_space(incoming)) return cause;
     if (context_.budget.exhausted()) return PublishWait::kCpuTime;
   }

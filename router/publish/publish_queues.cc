@@ -218,13 +218,11 @@ void PublishQueues::set_wait(Queue& queue, PublishWait wait) {
   if (wait == PublishWait::kCpuTime) turns_.push(session.identity().vhost, session.id());
   if (wait == PublishWait::kMemory) awaiting_memory_.push_back(session.id());
   if (wait != PublishWait::kCatalog && wait != PublishWait::kQuota) return;
-  const ReceivedBatch& head = queue.entries.front().batch->received;
-  if (may_be_held(head.when_stalled)) {
+  if (may_be_held(queue.entries.front().batch->received.when_stalled)) {
     ledger.queue_reason = v1::THROTTLE_NONE;
     return;
   }
-  if (wait == PublishWait::kQuota || context_.time.now >= head.time.now + context_.timeout)
-    ledger.report_blocked(context_.time.now);
+  if (wait == PublishWait::kQuota) ledger.report_blocked(context_.time.now);
   ledger.report_throttle(ledger.queue_reason, context_.time.now);
   if (!std::exchange(queue.has_sent_blocked, true))
     confirms_.on_waiting(session.id(), kCatalogShard, queue.entries.front().batch->defer_reason);

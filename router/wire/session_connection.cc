@@ -18,6 +18,8 @@ namespace {
 constexpr Duration kClosingStepTimeout = std::chrono::seconds(5);
 constexpr Duration kBlockCheckInterval = std::chrono::milliseconds(250);
 constexpr Duration kPeerCheckInterval = std::chrono::seconds(2);
+// The time for reading the publishes that have piled up in the sockets' buffers during a wait.
+constexpr Duration kBacklogTime = std::chrono::seconds(5);
 
 }  // namespace
 
@@ -33,6 +35,7 @@ WireConnection::Progress SessionConnection::poll() {
   shared_.turn = RoutingBudget();
   client.report_written();
   if (shared_.batches.may_block() && router_.time.now >= watch_block_at_) watch_block();
+  if (shared_.postponed_failure) fail_if_due();
   for (bool again = true; again && state_ != State::kClosed && !shared_.must_yield();) {
     if (take_events() == Step::kRetryLater) break;
     resume();
@@ -249,6 +252,11 @@ void SessionConnection::watch_block() {
   }
 }
 
+void SessionConnection::fail_if_due() {
+  if (!fail_at_ || shared_.has_waiting_publishes()) fail_at_ = router_.time.now + kBacklogTime;
+  if (router_.time.now >= *fail_at_) shared_.fail(*std::exchange(shared_.postponed_failure, {}));
+}
+
 void SessionConnection::end_connection(const Status& reason) {
   keeps_publishes_ = true;
   shared_.fail(reason);
@@ -277,6 +285,7 @@ TimePoint SessionConnection::input_deadline() const {
 TimePoint SessionConnection::next_work() const {
   return std::min({heartbeat_due_at(), input_deadline(), shared_.requests.next_timer(),
                    shared_.batches.may_block() ? watch_block_at_ : TimePoint::max(),
+                   shared_.postponed_failure ? fail_at_.value_or(TimePoint()) : TimePoint::max(),
                    next_deadline()});
 }
 

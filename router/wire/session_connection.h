@@ -170,6 +170,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   /// Updates Session::blockage(), and finds out whether the client of a blocked connection has
   /// gone.
   void watch_block();
+  void fail_if_due();
 
   TimePoint heartbeat_due_at() const;
   TimePoint input_deadline() const;
@@ -198,6 +199,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   TimePoint entered_at_;
   TimePoint last_input_at_;
   TimePoint watch_block_at_;
+  std::optional<TimePoint> fail_at_;  // see WireContext::postponed_failure
   Duration heartbeat_interval_{};
   Duration input_timeout_{};
   bool keeps_publishes_ = false;  // even if the client goes while they wait

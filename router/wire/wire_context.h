@@ -6,6 +6,8 @@
 #include <string_view>
 #include <utility>
 
+#include "common/proto_helpers/error_cause.h"
+#include "common/proto_helpers/throttle.h"
 #include "router/catalog/catalog_view.h"
 #include "router/wire/buffered_socket.h"
 #include "router/wire/publish_batches.h"
@@ -26,7 +28,8 @@ class WireContext {
         batches(services.core, services.config.limits, link),
         socket(opened, services, output, link, min_read_ahead),
         requests(services, *this),
-        catalog_(services.catalog) {}
+        catalog_(services.catalog),
+        time_(services.time) {}
 
   /// Makes the connection close with `error`, unless it has already failed.
   void fail(Status error) {
@@ -39,12 +42,25 @@ class WireContext {
     return found != nullptr && (found->exclusive() || found->auto_delete());
   }
   /// Closes the connection if `reason` has ended a consumer after such a crash. Libraries subscribe
-  /// again after they reconnect, but not after a cancellation.
+  /// again after they reconnect, but not after a cancellation. Returns true if it has failed now.
   bool fail_if_restarted(const v1::Error& reason) {
     if (reason.cause().reason() != v1::ErrorCause::QUEUE_RESTARTED) return false;
     if (Session* const session = link.session()) session->set_interrupted();
-    fail(Status(Code::kConnectionForced, reason.text()));
+    Status error =
+        with_cause(Status(Code::kConnectionForced, reason.text()), reason.cause().reason());
+    if (has_waiting_publishes()) {
+      postponed_failure = std::move(error);
+      return false;
+    }
+    fail(std::move(error));
     return true;
+  }
+  /// Returns true if publishes without confirms wait, or did a moment ago. Closing the connection
+  /// would lose those that the router has not read yet.
+  bool has_waiting_publishes() const {
+    const Session* const session = link.session();
+    return session != nullptr && session->ledger()->may_block &&
+           is_blocking(session->ledger()->throttle(time_.now));
   }
 
   /// Returns the queue from the router's copy of the catalog, or null.
@@ -68,6 +84,8 @@ class WireContext {
   std::string vhost;
   std::string user;
   std::optional<Status> failure;
+  /// Becomes the `failure` once the publishes that have waited have had time to be read.
+  std::optional<Status> postponed_failure;
   /// False once the client has disconnected, or the connection has begun to close. Deliveries must
   /// then be released instead of written.
   bool delivering = true;
@@ -78,6 +96,7 @@ class WireContext {
 
  private:
   const CatalogView& catalog_;
+  const LoopTime& time_;
 };
 
 }  // namespace segue::router

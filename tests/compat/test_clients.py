@@ -112,3 +112,21 @@ def test_aio_pika_opens_a_channel_for_each_request(url):
             return previous.number
 
     assert asyncio.run(asyncio.wait_for(serve(), TIMEOUT)) > 2047
+
+
+def test_aio_pika_subscribes_again_after_a_crash_has_emptied_its_queue(cluster, url):
+    async def subscribe():
+        async with await aio_pika.connect_robust(url, reconnect_interval=0.1) as connection:
+            received, reconnected = asyncio.Queue(), asyncio.Event()
+            connection.reconnect_callbacks.add(lambda *_: reconnected.set())
+            queue = await (await connection.channel()).declare_queue("mine", exclusive=True)
+            await queue.bind("amq.fanout")
+            await queue.consume(received.put, no_ack=True)
+            node = cluster.get("queues/%2F/mine")["node"]
+            cluster.kill(node)
+            await asyncio.to_thread(cluster.start, node)
+            await reconnected.wait()
+            await (await (await connection.channel()).get_exchange("amq.fanout")).publish(aio_pika.Message(b"m"), "")
+            return (await received.get()).body
+
+    assert asyncio.run(asyncio.wait_for(subscribe(), TIMEOUT)) == b"m"

@@ -298,6 +298,9 @@ void Connection::on_session_closed(const v1::Close& close) {
 
 void Connection::write_close(const Status* error) {
   Status reason = error == nullptr ? Status() : *error;
+  // Proton reconnects at once if the socket ends, but only a minute after a close frame. By then,
+  // an auto-delete queue would be gone.
+  if (reason.cause() != nullptr && reason.cause()->reason() == Cause::QUEUE_RESTARTED) return;
   // Clients such as rhea reconnect after this error or a closed socket, but give up after any other
   // error, and after any failed SASL outcome.
   if (is_temporary(reason.code())) reason = Status(Code::kConnectionForced, error->message());

@@ -264,6 +264,7 @@ void Subscriptions::on_cancelled(const v1::ConsumerCancelled& notice) {
   }
   if (std::exchange(found->second.cancelling, true)) return;
   // The client subscribes again only after the end of its connection.
+  if (context_.fail_if_restarted(notice.reason()) || context_.postponed_failure) return;
   if (is_retryable(code_from_number(notice.reason().code()), notice.reason().cause()))
     return context_.fail(notice.reason());
   const std::string_view name = found->second.name;

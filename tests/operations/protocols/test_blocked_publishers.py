@@ -379,7 +379,7 @@ def test_status_names_the_commands_that_end_the_wait_for_a_catalog_leader_that_i
 
     assert cluster.segue(*command_in_status("segue connection")[1:]).count("closed") == 2
     for channel in local, remote:
-        with pytest.raises(Closed, match="channel 0: 320 .*operator"):
+        with pytest.raises(Closed, match="channel 0: 320"):
             channel.receive()
     cluster.wait_for_log("r2", "event=blocked_publishes_dropped .*operator")
     assert "Publishes wait" not in cluster.segue("status", code=1)

@@ -143,7 +143,7 @@ def test_the_record_of_an_interrupted_exchange_is_removed(make_cluster, name):
         eventually(lambda: status(cluster, "amq.mqtt.sessions")["messages"] == 0, timeout=20)
 
 
-@pytest.mark.parametrize("fault", ["restart", "move", "failover"])
+@pytest.mark.parametrize("fault", ["crash", "move", "failover"])
 def test_a_temporary_subscriber_is_disconnected_only_if_its_queue_has_lost_messages(request, fault, name):
     cluster = request.getfixturevalue("three_replicas" if fault == "failover" else "broker")
     heal(cluster)
@@ -152,9 +152,10 @@ def test_a_temporary_subscriber_is_disconnected_only_if_its_queue_has_lost_messa
         stomp.subscribe(f"/topic/{name}", **{"x-queue-name": f"{name}-stomp", "ack": "client", "prefetch-count": 1})
         send(cluster, name, "first", "second")
         first, first_frame = subscriber.message(ack=False), stomp.message()
-        if fault == "restart":
+        if fault == "crash":
             for node in ("n1", "n2"):
-                cluster.restart(node)
+                cluster.kill(node)
+                cluster.start(node)
             assert subscriber.wait_closed() is None and stomp.wait_closed() is None
             return
         for queue in (queue_of(name), f"{name}-stomp"):

@@ -2,8 +2,9 @@
 
 import pytest
 from pika import spec
+from proton.handlers import MessagingHandler
+from proton.reactor import Container
 
-import amqp10_client
 from amqp_client import Closed
 from queue_helpers import bodies, open_channel, publish, take
 
@@ -59,11 +60,43 @@ def test_a_crash_closes_the_subscribers_connection(cluster, orderly_restarts):
     assert isinstance(worker.receive().method, spec.Basic.Deliver)
 
 
-def test_a_crash_closes_the_connection_of_an_amqp10_subscriber(cluster):
-    session = amqp10_client.Connection(cluster.address(listener="amqp")).session()
-    session.management().request("PUT", "/queues/mine", {"durable": False, "exclusive": True})
-    receiver = session.receiver("/queues/mine", credit=1)
+def test_proton_subscribes_again_after_a_crash(cluster):
+    class Subscriber(MessagingHandler):
+        attachments = 0
+
+        def on_start(self, event):
+            connection = event.container.connect(cluster.address(listener="amqp"), allow_insecure_mechs=True)
+            event.container.create_receiver(connection, "/queues/mine")
+            # The queue is deleted once it has had no consumer for this long.
+            event.container.schedule(30, self)
+
+        def on_link_opened(self, event):
+            self.attachments += 1
+            if self.attachments == 2:
+                return event.container.stop()
+            cluster.kill("n1")
+            cluster.start("n1")
+
+        def on_timer_task(self, event):
+            event.container.stop()
+
+    open_channel(cluster).declare("mine", durable=False, auto_delete=True)
+    Container(subscriber := Subscriber()).run()
+    assert subscriber.attachments == 2
+
+
+@pytest.mark.separate_processes
+def test_the_close_waits_for_the_publishes_that_the_crash_has_held_up(make_cluster):
+    cluster = make_cluster(nodes=1, settings={"limits": {"max_unconfirmed": 20}})
+    channel = subscribe(cluster, exclusive=True)
+    channel.declare("jobs")
     cluster.kill("n1")
+    cluster.wait_for_log("r1", "event=node_down")
+    for body in BODIES:
+        channel.publish("jobs", body)
+    assert isinstance(channel.connection.receive(0), spec.Connection.Blocked)
     cluster.start("n1")
-    with pytest.raises(amqp10_client.Closed, match="connection.*amqp:connection:forced"):
-        receiver.receive()
+    with pytest.raises(Closed, match="may have lost messages"):
+        while True:
+            channel.connection.receive(0)
+    assert open_channel(cluster).ready("jobs") == len(BODIES)

@@ -98,7 +98,7 @@ TEST_F(Logins, AProvisionalSessionStaysOpenIfNoUsersExist) {
   EXPECT_TRUE(client.quiet());
 }
 
-TEST_F(Logins, TheSessionThatCreatedTheFirstUserClosesOnceItIsIdle) {
+TEST_F(Logins, TheSessionThatCreatedTheFirstUserClosesAfterItsImport) {
   begin();
   TestClient client(*router, clients, "c1");
   log_in(client, "anyone");
@@ -115,14 +115,20 @@ TEST_F(Logins, TheSessionThatCreatedTheFirstUserClosesOnceItIsIdle) {
   reply.mutable_outcome()->set_index(catalog_index);
   from_node("n1", frame);
   EXPECT_FALSE(client.next_reply().has_error());
-  for (std::uint64_t id = 2; id < 6; ++id) {
+  // A change of a permission extends its time, even one that fails, but a listing does not.
+  for (std::uint64_t id = 2; id < 8; ++id) {
     advance(milliseconds(4000));
-    v1::Request listing;
-    listing.mutable_list_users();
-    client.request(id, std::move(listing));
-    EXPECT_FALSE(client.next_reply().has_error());
+    v1::Request next;
+    if (id < 6) next.mutable_set_permission()->set_user("nobody");
+    if (id >= 6) next.mutable_list_users();
+    client.request(id, std::move(next));
+    for (const v1::CatalogRequest& change : n1.catalog_requests()) {
+      reply.set_request_id(change.request_id());
+      from_node("n1", frame);
+    }
+    EXPECT_EQ(client.next_reply().request_id(), id);
   }
-  advance(milliseconds(10'100));
+  advance(milliseconds(2100));
   EXPECT_EQ(client.next_close(), number(Code::kConnectionForced));
 }
 

@@ -165,6 +165,14 @@ TEST_F(PublishQueuesTest, APublishThatCannotBeRejectedBlocksOnlyAfterTheTimeout)
   EXPECT_EQ(store(), "1");
 }
 
+TEST_F(PublishQueuesTest, APublishBlocksAtOnceIfItsShardHasStalledForTheTimeout) {
+  node_state("n1", "memory");
+  publish(session, {{"", "a", "1"}});
+  outlast_timeout();
+  publish(session, {{"", "a", "2"}}, {.when_stalled = WhenStalled::kBlock});
+  EXPECT_TRUE(is_blocked());
+}
+
 TEST_F(PublishQueuesTest, AShortageOfMemoryDropsNoCopyForATemporaryQueue) {
   const v1::SessionOwner owner;
   create_queue("temporary", 0, &owner);
