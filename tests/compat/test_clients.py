@@ -117,16 +117,17 @@ def test_aio_pika_opens_a_channel_for_each_request(url):
 def test_aio_pika_subscribes_again_after_a_crash_has_emptied_its_queue(cluster, url):
     async def subscribe():
         async with await aio_pika.connect_robust(url, reconnect_interval=0.1) as connection:
-            received, reconnected = asyncio.Queue(), asyncio.Event()
-            connection.reconnect_callbacks.add(lambda *_: reconnected.set())
-            queue = await (await connection.channel()).declare_queue("mine", exclusive=True)
+            received, channel = asyncio.Queue(), await connection.channel()
+            queue = await channel.declare_queue("mine", exclusive=True)
             await queue.bind("amq.fanout")
             await queue.consume(received.put, no_ack=True)
             node = cluster.get("queues/%2F/mine")["node"]
             cluster.kill(node)
             await asyncio.to_thread(cluster.start, node)
-            await reconnected.wait()
-            await (await (await connection.channel()).get_exchange("amq.fanout")).publish(aio_pika.Message(b"m"), "")
-            return (await received.get()).body
+            message = {"routing_key": "", "payload": "m", "payload_encoding": "string", "properties": {}}
+            while received.empty():
+                await asyncio.to_thread(cluster.api, "POST", "exchanges/%2F/amq.fanout/publish", message)
+                await asyncio.sleep(0.1)
+            return received.get_nowait().body
 
     assert asyncio.run(asyncio.wait_for(subscribe(), TIMEOUT)) == b"m"

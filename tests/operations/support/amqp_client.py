@@ -70,7 +70,7 @@ class Connection:
         response = "\0{}\0{}".format(*login) if response is None else response
         self.offer = self.call(0, spec.Connection.StartOk(client, mechanism, response))
         tuning = {"channel_max": 2047, "frame_max": 131072, "heartbeat": 0} | tuning
-        self.frame_max = tuning["frame_max"]
+        self.frame_max = tuning["frame_max"] or self.offer.frame_max
         self.send(0, spec.Connection.TuneOk(**tuning))
         self.call(0, spec.Connection.Open(vhost))
 
