@@ -113,7 +113,7 @@ void RouterSnapshot::add(const DeliveryMemory& memory) {
       .add(memory.standing_bytes(), {{"state", "standing"}});
   report_
       .gauge("segue_router_delivery_wait_seconds",
-             "How long the oldest request of a node for delivery memory has waited.")
+             "How long the oldest message has waited for delivery memory.")
       .add(std::chrono::duration<double>(memory.longest_wait()).count());
 }
 

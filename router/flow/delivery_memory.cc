@@ -55,8 +55,12 @@ Status DeliveryMemory::on_demand(Node& node, const v1::CreditDemand& request) {
   auto demand = std::ranges::find_if(waiters, [&](const Demand& earlier) {
     return earlier.node == &node && earlier.request.vhost() == request.vhost();
   });
-  if (demand == waiters.end()) demand = waiters.insert(demand, {&node, {}, time_.now});
+  if (demand == waiters.end()) demand = waiters.insert(demand, {&node, {}, {}});
   demand->request = request;
+  // A grant ends a demand, although the messages behind the first one go on waiting.
+  const auto waited =
+      std::chrono::milliseconds(std::min<std::uint64_t>(request.waited_ms(), UINT32_MAX));
+  demand->since = time_.now - waited;
   has_new_demands_ = true;
   if (request.bytes() == 0) {
     waiters.erase(demand);
@@ -154,20 +158,25 @@ bool DeliveryMemory::is_awaited(const MemoryPool* pool, std::string_view vhost) 
       return time_.now >= demand.since + kMinWait &&
              (waiter == vhost || pool->is_within_share(waiter));
     };
-    return pool == &pools_[size_class] && pool->reserved_by(vhost) > 0 &&
+    // Smaller messages also use the pool of the large ones, and standing credit.
+    const bool serves_it = pool == &pools_[size_class] ||
+                           (size_class != kLargeMessage &&
+                            (pool == &pools_[kLargeMessage] || pool == &standing_pool_));
+    return serves_it && pool->reserved_by(vhost) > 0 &&
            std::ranges::any_of(wait_queues_[size_class], waits_for_it);
   });
 }
 
 bool DeliveryMemory::is_awaited(std::string_view vhost) const {
-  return std::ranges::any_of(pools_,
+  return is_awaited(&standing_pool_, vhost) ||
+         std::ranges::any_of(pools_,
                              [&](const MemoryPool& pool) { return is_awaited(&pool, vhost); });
 }
 
 Duration DeliveryMemory::longest_wait() const {
   Duration longest{};
   for (const WaitQueue& waiters : wait_queues_) {
-    if (!waiters.empty()) longest = std::max(longest, time_.now - waiters.front().since);
+    for (const Demand& demand : waiters) longest = std::max(longest, time_.now - demand.since);
   }
   return longest;
 }

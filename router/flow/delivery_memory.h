@@ -49,7 +49,7 @@ class DeliveryMemory {
   bool is_awaited(const MemoryPool* pool, std::string_view vhost) const;
   /// Returns true if that is so for any pool.
   bool is_awaited(std::string_view vhost) const;
-  /// Returns how long the oldest demand has waited, or 0.
+  /// Returns how long the oldest message has waited for a grant, or 0.
   Duration longest_wait() const;
   /// Returns the memory of all deliveries, and of the grants that answer a demand.
   std::uint64_t used_bytes() const;

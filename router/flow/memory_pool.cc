@@ -37,6 +37,9 @@ bool MemoryPool::take_released() {
 
 void MemoryPool::prune() {
   std::erase_if(accounts_, [](const auto& entry) { return entry.second.use_count() == 1; });
+  std::uint64_t reserved = 0;
+  for (const auto& [vhost, account] : accounts_) reserved += account->bytes;
+  SEGUE_CHECK(reserved == used_);
 }
 
 Reservation::Reservation(Reservation&& other) noexcept
@@ -66,6 +69,7 @@ Reservation Reservation::split(std::uint64_t bytes) {
 
 void Reservation::release() {
   if (bytes_ == 0) return;
+  SEGUE_CHECK(bytes_ <= account_->bytes && account_->bytes <= account_->pool.used_);
   account_->bytes -= bytes_;
   account_->pool.used_ -= std::exchange(bytes_, 0);
   account_->pool.has_released_ = true;

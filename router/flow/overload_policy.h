@@ -67,7 +67,7 @@ struct Closure {
   Reason reason;
 };
 
-/// Decides which sessions are closed for resources. No other code does. Slowing down comes first,
+/// Decides which sessions are closed for the resources that they share. Slowing down comes first,
 /// so the result is empty unless a session has stalled or a limit is exceeded. A limit applies
 /// first to the virtual host that holds the most. The result points into `sessions`.
 std::vector<Closure> choose_sessions_to_close(std::span<const SessionLoad> sessions,

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <bit>
 
+#include "common/base/check.h"
+
 namespace segue::router {
 
 namespace {
@@ -76,8 +78,15 @@ void StandingCredit::top_up(std::uint64_t grant, Account& account) {
   const std::uint64_t session_cap = std::min(kMaxStandingBytes, available_to(account) / 4);
   const std::uint64_t missing = target - std::min(target, account.credit.bytes());
   const bool is_low = missing > 0 && account.credit.bytes() <= account.refill_below;
-  if (!is_low && std::bit_width(session_cap) == std::bit_width(account.session_cap)) return;
+  // Once sessions hold a sixth of the pool, only those that have shown that they read get more.
+  const std::uint64_t spare = pool_.capacity() / 6;
+  const std::uint64_t unearned_cap =
+      std::min(session_cap, spare - std::min(spare, pool_.used() - bytes_));
+  if (!is_low && std::bit_width(session_cap) == std::bit_width(account.session_cap) &&
+      std::bit_width(unearned_cap) == std::bit_width(account.unearned_cap))
+    return;
   account.session_cap = session_cap;
+  account.unearned_cap = unearned_cap;
   account.credit.grow(missing);
   bytes_ += missing;
   v1::CreditGrant message;
@@ -85,10 +94,14 @@ void StandingCredit::top_up(std::uint64_t grant, Account& account) {
   message.set_vhost(account.vhost);
   message.set_bytes(missing);
   message.set_session_bytes(session_cap);
+  message.set_unearned_bytes(unearned_cap);
   account.node->outbox.grant(std::move(message));
 }
 
 void StandingCredit::review() {
+  std::uint64_t unspent = 0;
+  for (const auto& [grant, account] : accounts_) unspent += account.credit.bytes();
+  SEGUE_CHECK(unspent == bytes_ && bytes_ <= pool_.used());
   for (auto next = accounts_.begin(); next != accounts_.end();) {
     Account& account = next->second;
     const std::uint64_t target = target_of(account);

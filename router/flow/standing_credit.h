@@ -41,6 +41,7 @@ class StandingCredit {
     Reservation credit;
     TimePoint used_at;
     std::uint64_t session_cap = 0;   // as last sent
+    std::uint64_t unearned_cap = 0;  // as last sent
     std::uint64_t refill_below = 0;  // spending down to this credit calls top_up()
     /// The bytes that the node has needed since the last review(), and in the period before.
     std::uint64_t recent_bytes = 0;

@@ -18,6 +18,10 @@ namespace {
 constexpr std::uint64_t kSessionsPerTick = 500;
 constexpr std::uint64_t kInputBytesPerSession = 16;
 constexpr std::chrono::seconds kMaxStall{30};
+// Once a reader has been closed, its memory may go to further dead clients. These get only the time
+// that a slow client needs to empty its socket's buffer, but at least kMinStall.
+constexpr std::chrono::seconds kMinStall{3};
+constexpr std::uint64_t kSlowBytesPerSecond = 16 << 10;
 // If no delivery has waited for this long, a stall starts from the beginning.
 constexpr std::chrono::seconds kMaxCheckInterval{5};
 // Reading less than this is no progress, because it may be only heartbeats.
@@ -54,10 +58,8 @@ std::string text_of(Closure::Reason reason, std::uint64_t bytes) {
     case Closure::Reason::kAbandoned:
       return "the connection ended while it was blocked";
     case Closure::Reason::kStoppedReading:
-      return fmt::format(
-          "the client has read nothing for {} s, while other clients wait for the "
-          "memory of its messages",
-          kMaxStall.count());
+      return "the client has stopped reading, while other clients wait for the memory of its "
+             "messages";
     case Closure::Reason::kStalledUpload:
       return "less than a tenth of the client's message has arrived in 30 s, while other clients "
              "wait for its memory";
@@ -214,7 +216,9 @@ void MemoryGovernor::enforce_limits(std::uint64_t excess_sessions, bool has_bloc
   bool checks_readers = false;
   std::set<SessionId> stalled_uploads;
   if (time_.now >= next_stall_check_) {
-    next_stall_check_ = time_.now + std::chrono::seconds(1);
+    std::erase_if(last_stalls_,
+                  [this](const auto& one) { return time_.now > one.second + kMaxStall; });
+    next_stall_check_ = time_.now + std::chrono::milliseconds(last_stalls_.empty() ? 1000 : 250);
     checks_readers = delivery_memory_.has_waiters();
     stalled_uploads = upload_memory_.stalled_sessions();
     std::erase_if(readers_, [this](const auto& reader) {
@@ -260,13 +264,22 @@ SessionLoad MemoryGovernor::load_of(Session& session) const {
   return load;
 }
 
-bool MemoryGovernor::has_stopped_reading(const Session& session, std::uint64_t position) {
-  const Reader current{position, time_.now, time_.now};
+bool MemoryGovernor::has_stopped_reading(const Session& session, ReadPosition position) {
+  const Reader current{position.bytes, time_.now, time_.now};
   Reader& reader = readers_.try_emplace(session.id(), current).first->second;
-  if (position >= reader.position + kMinProgressBytes) reader = current;
+  if (position.bytes >= reader.position + kMinProgressBytes) reader = current;
   reader.checked_at = time_.now;
   const TimePoint since = std::max(reader.since, session.consumed_at());
-  return time_.now - time_.recent_pause >= since + kMaxStall;
+  Duration timeout = kMaxStall;
+  // A worker that has just acknowledged a job may be busy with the next one.
+  if (last_stalls_.contains(session.identity().vhost) &&
+      time_.now >= session.consumed_at() + kMaxStall) {
+    const std::uint64_t bytes =
+        std::min(position.buffered_bytes, kSlowBytesPerSecond * kMaxStall.count());
+    timeout = std::max<Duration>(kMinStall,
+                                 std::chrono::milliseconds(1000 * bytes / kSlowBytesPerSecond));
+  }
+  return time_.now - time_.recent_pause >= since + timeout;
 }
 
 void MemoryGovernor::carry_out(const Closure& closure) {
@@ -280,6 +293,8 @@ void MemoryGovernor::carry_out(const Closure& closure) {
   }
   if (closure.reason == Closure::Reason::kAbandoned)
     return session.close(Code::kConnectionForced, std::move(text));
+  if (closure.reason == Closure::Reason::kStoppedReading)
+    last_stalls_[session.identity().vhost] = time_.now;
   log_.warn("session_shed", {{"client", session.identity().client_name},
                              {"user", session.user()},
                              {"bytes", bytes},

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <unordered_map>
@@ -67,7 +68,7 @@ class MemoryGovernor {
  private:
   /// The progress of a session that holds memory for which deliveries wait.
   struct Reader {
-    std::uint64_t position;  // see SessionOutput::read_position()
+    std::uint64_t position;  // see ReadPosition::bytes
     TimePoint since;
     TimePoint checked_at;
   };
@@ -88,7 +89,7 @@ class MemoryGovernor {
   SessionLoad load_of(Session& session) const;
   /// Records the session's SessionOutput::read_position(). Returns true if the client has neither
   /// read nor consumed anything for too long, while deliveries have waited for its memory.
-  bool has_stopped_reading(const Session& session, std::uint64_t position);
+  bool has_stopped_reading(const Session& session, ReadPosition position);
   void carry_out(const Closure& closure);
 
   const MemoryShares shares_;
@@ -110,6 +111,8 @@ class MemoryGovernor {
   std::uint64_t ticks_ = 0;        // since the last review
   std::uint64_t shed_sessions_ = 0;
   std::unordered_map<SessionId, Reader> readers_;
+  /// When a reader of each virtual host was last closed for a stall, unless that was long ago.
+  std::map<std::string, TimePoint> last_stalls_;
   TimePoint next_stall_check_{};
 };
 

@@ -11,6 +11,14 @@
 
 namespace segue::router {
 
+/// How far a client has read its output.
+struct ReadPosition {
+  /// About how many bytes have reached the client's machine so far.
+  std::uint64_t bytes = 0;
+  /// The most of them that it may still have to read before its machine accepts more.
+  std::uint64_t buffered_bytes = UINT64_MAX;
+};
+
 class Session;
 
 /// Carries one session's output to its client. Each client protocol implements it. Called only on
@@ -39,9 +47,9 @@ class SessionOutput {
   /// Returns the memory used by output that the client has not read yet, and by any other buffers
   /// of the protocol. Leaves out Session::shared_bytes().
   virtual std::uint64_t unsent_bytes() const { return 0; }
-  /// Returns about how many bytes the client has read so far. Returns nullopt if no delivery waits
-  /// for it, or if the protocol cannot tell. May cost a system call.
-  virtual std::optional<std::uint64_t> read_position() const { return std::nullopt; }
+  /// Returns nullopt if no delivery waits for the client, or if the protocol cannot tell. May cost
+  /// a system call.
+  virtual std::optional<ReadPosition> read_position() const { return std::nullopt; }
   /// Returns true if unsent_bytes() is 0, and will stay 0 until the next Session::wake().
   virtual bool is_idle() const { return false; }
   virtual std::size_t channel_count() const { return 1; }

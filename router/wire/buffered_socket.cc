@@ -103,11 +103,24 @@ std::size_t BufferedSocket::flush() {
 }
 
 std::size_t BufferedSocket::write(tcp::OutputQueue bytes) {
+  // In this time, even a slow client reads what a socket's buffer holds by default.
+  constexpr Duration kLongPause = std::chrono::seconds(10);
+  if (services_.time.now >= last_output_at_ + kLongPause) burst_start_ = output_.taken_;
   last_output_at_ = services_.time.now;
   output_.taken_ += bytes.size();
   const std::size_t written = socket_->write(std::move(bytes));
   output_.written_ += written;
   return written;
+}
+
+ReadPosition BufferedSocket::read_position() const {
+  const std::uint64_t undelivered = socket_->undelivered_bytes();
+  ReadPosition position{output_.written_ - std::min(output_.written_, undelivered)};
+  // Allow for the overhead of TLS, and for heartbeats that a dead client has not taken.
+  const std::uint64_t reached = position.bytes + undelivered / 512 + 256;
+  if (reached >= burst_start_)
+    position.buffered_bytes = position.bytes - std::min(position.bytes, burst_start_);
+  return position;
 }
 
 void BufferedSocket::close(bool end_output) {

@@ -149,12 +149,8 @@ class BufferedSocket {
   void write_ahead(std::string frame);
   /// Passes the output to the socket. Returns the number of bytes that were written at once.
   std::size_t flush();
-  /// Returns about how much output has reached the client's machine. Unlike the written bytes, this
-  /// grows in small steps for a slow reader. Costs a system call.
-  std::uint64_t delivered_bytes() const {
-    return output_.written_ -
-           std::min<std::uint64_t>(output_.written_, socket_->undelivered_bytes());
-  }
+  /// Unlike the written bytes, this grows in small steps for a slow reader. Costs a system call.
+  ReadPosition read_position() const;
   /// Reports the deliveries that have been written to the session, which then sends more.
   void report_written() { link_.on_written(output_.written_); }
   /// Returns true if the client must read its replies before it gets more. Deliveries do not count,
@@ -200,6 +196,7 @@ class BufferedSocket {
   bool closed_ = false;
   bool disconnected_ = false;
   TimePoint last_output_at_;
+  std::uint64_t burst_start_ = 0;  // the offset of the first output after the last long pause
   std::string address_;
   std::uint16_t proxied_port_ = 0;  // the client's port according to a proxy
   std::string certificate_name_;

@@ -71,12 +71,12 @@ std::uint64_t SessionConnection::memory_bytes() const {
          shared_.requests.memory_bytes();
 }
 
-std::optional<std::uint64_t> SessionConnection::read_position() const {
+std::optional<ReadPosition> SessionConnection::read_position() const {
   const Session* const session = shared_.link.session();
   const bool has_bodies = session != nullptr && session->shared_bytes() > 0;
   if (!has_bodies && shared_.link.unwritten_delivery_bytes() == 0 && !has_unwritten_deliveries())
     return std::nullopt;
-  return shared_.socket.delivered_bytes();
+  return shared_.socket.read_position();
 }
 
 // ---- the session

@@ -57,7 +57,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   void wake() final { on_work_(); }
   /// An override adds the protocol's own memory.
   std::uint64_t memory_bytes() const override;
-  std::optional<std::uint64_t> read_position() const final;
+  std::optional<ReadPosition> read_position() const final;
   void end_connection(const Status& reason) final;
 
   // ---- logging in

@@ -45,7 +45,7 @@ class SessionLink::Output final : public SessionOutput {
     if (!memory_bytes) memory_bytes = link_->owner_.memory_bytes();
     return *memory_bytes;
   }
-  std::optional<std::uint64_t> read_position() const override {
+  std::optional<ReadPosition> read_position() const override {
     return link_ == nullptr ? std::nullopt : link_->owner_.read_position();
   }
   std::size_t channel_count() const override {

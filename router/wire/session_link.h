@@ -28,7 +28,7 @@ class SessionLink {
     /// See SessionOutput::end_connection().
     virtual void end_connection(const Status& /*reason*/) {}
     /// See SessionOutput. The defaults suit a protocol without channels.
-    virtual std::optional<std::uint64_t> read_position() const { return std::nullopt; }
+    virtual std::optional<ReadPosition> read_position() const { return std::nullopt; }
     virtual std::size_t channel_count() const { return 1; }
     virtual void describe_channels(v1::SessionDescription& /*session*/) const {}
     virtual void describe_mqtt(v1::MqttConnection& /*connection*/) const {}

@@ -247,6 +247,65 @@ TEST(FlowSimulation, DeliveryClosesOnlyStalledReaders) {
   });
 }
 
+TEST(FlowSimulation, DeliveryAfterManyReadersHaveStalled) {
+  for_each_seed({32}, [](FlowRun& run) {
+    run.stop_traffic();  // to save CPU time during the long wait
+    // The pools hold six of these messages at a time.
+    constexpr int kPoolfuls = 4;
+    const ShardId shard = run.any_shard();
+    const AmqpQueue images = run.declare(FlowRun::kShop, shard);
+    run.fill(images, 6 * kPoolfuls, kMedium);
+    for (int i = 0; i < 6 * kPoolfuls; ++i)
+      run.start_reader(run.busy_router(), {.queues = {images}, .prefetch = 1, .stalls = true});
+    run.run_for(1s);
+    const AmqpQueue queue = run.declare(FlowRun::kShop, shard);
+    run.start_reader(run.busy_router(), {.queues = {queue}, .bytes_per_second = 16 * kKiB});
+    // Each reader gets the time to empty its socket's buffer at this rate.
+    const auto download = [](std::size_t bytes) {
+      return 1s * static_cast<int>(bytes / kKiB / 16);
+    };
+    const Duration poolful = download(TcpConnection::kBufferBytes) + 1s;
+    expect_arrival(run, run.quiet_router(),
+                   {.queue = queue,
+                    .bytes = kMedium,
+                    .deadline = 32s + kPoolfuls * poolful + download(kMedium),
+                    .failure = "dead readers leave one by one"});
+  });
+}
+
+TEST(FlowSimulation, DeliveryBesideWorkersThatDoNotRead) {
+  for_each_seed({64}, [](FlowRun& run) {
+    constexpr std::size_t kJob = 10 * kKiB;
+    const ShardId shard = run.any_shard();
+    const AmqpQueue jobs = run.declare(FlowRun::kShop, shard);
+    run.fill(jobs, 1200, kJob);
+    for (SimulatedNode& member : run.cluster().nodes())
+      run.network().slow_down(run.busy_router(), member, 5ms, 10min);
+    const auto time_backlog = [&] {
+      const AmqpQueue events = run.declare(FlowRun::kShop, shard);
+      const AmqpPublisher& publisher = run.start_publisher(
+          run.quiet_router(), {.queue = events, .count = 1000, .bytes = kJob, .window = 100});
+      run.run_until("a queue is filled", [&] { return publisher.is_done(); });
+      const TimePoint start = run.world().now();
+      run.start_reader(run.busy_router(), {.queues = {events}});
+      run.run_until("a backlog is consumed", [&] { return publisher.is_delivered(); });
+      return run.world().now() - start;
+    };
+    const Duration alone = time_backlog();
+    // Each would take a quarter of the standing credit that the others have left.
+    for (int i = 0; i < 30; ++i) {
+      run.start_reader(run.busy_router(), {.queues = {jobs}, .stalls = true});
+      run.run_for(200ms);
+    }
+    // The reader spends half of this short backlog on earning its cap. Without any standing credit,
+    // it takes a hundred times as long.
+    if (const Duration beside = time_backlog(); beside > 25 * alone) {
+      run.world().fail(fmt::format("workers slow a bystander: it took {} ms, and {} ms alone",
+                                   beside / 1ms, alone / 1ms));
+    }
+  });
+}
+
 TEST(FlowSimulation, DeliveryBesideATenantWhoseReadersStall) {
   for_each_seed({64}, [](FlowRun& run) {
     // As with default settings, the memory of each class has room for several such messages.

@@ -34,8 +34,19 @@ bool CreditClaim::has_turn() const {
          (session_->wait_queues[size_class_].empty() && session_->woken.empty());
 }
 
+std::uint64_t CreditClaim::cap() const {
+  if (session_ == nullptr || host_.unearned_cap >= host_.session_cap) return host_.session_cap;
+  // A client that does not read still fills the buffers of its sockets, so that much earns little.
+  constexpr std::uint64_t kSocketBytes = 4 << 20;
+  constexpr std::uint64_t kMinCapBytes = 32 << 10;
+  const std::uint64_t read = link_->recently_read(*session_);
+  const std::uint64_t earned =
+      std::min(read / 2, 3 * kMinCapBytes) + (read - std::min(read, kSocketBytes));
+  return std::min(host_.session_cap, std::max({kMinCapBytes, host_.unearned_cap, earned}));
+}
+
 std::uint64_t CreditClaim::standing_room() const {
-  const std::uint64_t cap = host_.session_cap;
+  const std::uint64_t cap = this->cap();
   const std::uint64_t credit = host_.standing.bytes;
   if (session_bytes() >= cap || first_bytes_ > std::min(cap, credit)) return 0;
   return std::clamp(cap - session_bytes(), first_bytes_, credit);
@@ -83,6 +94,9 @@ void CreditClaim::wait(std::uint64_t wanted_bytes) {
     return;
   }
   state_ = State::kInHostQueue;
+  const bool continues = cancelled_at_tick_ && link_->ticks_ <= *cancelled_at_tick_ + 1;
+  if (!continues) waiting_since_tick_ = link_->ticks_;
+  cancelled_at_tick_.reset();
   host_queue().claims.emplace(ticket_, this);
   host_queue().bytes += wanted_bytes_;
   if (session_ != nullptr) session_->claimed_bytes[size_class_] += wanted_bytes_;
@@ -112,6 +126,7 @@ void CreditClaim::cancel() {
     host_queue().claims.erase(ticket_);
     host_queue().bytes -= wanted_bytes_;
     link_->note_change(host_);
+    cancelled_at_tick_ = link_->ticks_;
   } else if (state == State::kAllowed) {
     link_->allowed_.erase(ticket_);
     link_->give_back(allowance_);
@@ -136,6 +151,7 @@ SizeClass CreditClaim::spend(std::uint64_t bytes) {
   if (state_ != State::kAllowed || allowance_.bytes == 0) {
     cancel();
     ticket_ = 0;
+    cancelled_at_tick_.reset();
   }
   if (session_ != nullptr) {
     session_->sent_bytes += bytes;
@@ -151,6 +167,9 @@ void CreditClaim::pay_for(v1::NodeDelivery& delivery) {
 }
 
 void CreditClaim::release(SizeClass size_class, std::uint64_t bytes) {
+  SEGUE_CHECK(bytes <= session_->sent_bytes && bytes <= session_->claimed_bytes[size_class]);
+  session_->read_bytes = link_->recently_read(*session_) + bytes;
+  session_->read_at_tick = link_->ticks_;
   session_->sent_bytes -= bytes;
   session_->claimed_bytes[size_class] -= bytes;
   link_->note_change(*session_);

@@ -86,6 +86,8 @@ class CreditClaim {
   const Credit& source() const { return state_ == State::kAllowed ? allowance_ : host_.standing; }
   /// Returns false if earlier claims of the session wait for their turn.
   bool has_turn() const;
+  /// Returns how much of the standing credit the session may hold.
+  std::uint64_t cap() const;
   /// Returns the standing credit that the session may spend, if the first message fits in it.
   std::uint64_t standing_room() const;
   /// Returns true if the session holds so little of the size class that it may ask the router.
@@ -109,6 +111,9 @@ class CreditClaim {
   std::uint64_t ticket_ = 0;  // 0 unless the claim has waited since it last spent credit
   std::uint64_t head_version_ = 0;
   std::uint64_t allowed_at_tick_ = 0;
+  /// When the claim began to wait for the router, and when cancel() last interrupted that wait.
+  std::uint64_t waiting_since_tick_ = 0;
+  std::optional<std::uint64_t> cancelled_at_tick_;
   Credit allowance_;
   Credit unpaid_;
 };

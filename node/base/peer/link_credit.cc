@@ -14,6 +14,8 @@ constexpr std::size_t kMaxWokenClaims = 256;
 constexpr std::uint64_t kTicksPerReport = 5;
 /// A claim keeps its grant this long, because its message may have to be read from the disk.
 constexpr std::uint64_t kGrantTicks = 20;
+constexpr std::uint64_t kTickMs = 100;
+constexpr std::uint64_t kHalfLifeTicks = 5;
 
 }  // namespace
 
@@ -22,6 +24,11 @@ LinkCredit::Host& LinkCredit::host_of(std::string_view name) {
   Host& added = hosts_[std::string(name)];
   added.name = name;
   return added;
+}
+
+std::uint64_t LinkCredit::recently_read(const Session& session) const {
+  const std::uint64_t halvings = ticks_ / kHalfLifeTicks - session.read_at_tick / kHalfLifeTicks;
+  return halvings < 64 ? session.read_bytes >> halvings : 0;
 }
 
 void LinkCredit::note_change(Host& host) {
@@ -44,6 +51,7 @@ void LinkCredit::on_grant(const v1::CreditGrant& grant) {
   if (!grant.has_demand()) {
     host.standing = {grant.id(), host.standing.bytes + grant.bytes()};
     host.session_cap = grant.session_bytes();
+    host.unearned_cap = grant.unearned_bytes();
     for (HostQueue& queue : host.wait_queues) distribute(queue, host.standing);
     return;
   }
@@ -133,6 +141,8 @@ void LinkCredit::update_demand(Host& host, SizeClass size_class) {
   demand.set_size_class(size_class);
   demand.set_bytes(bytes);
   demand.set_total_bytes(queue.bytes);
+  if (bytes > 0)
+    demand.set_waited_ms(kTickMs * (ticks_ - queue.claims.begin()->second->waiting_since_tick_));
   queue.demand = bytes == 0 ? 0 : last_demand_;
 }
 

@@ -65,7 +65,8 @@ class LinkCredit {
   struct Host {
     std::string name;
     Credit standing;
-    std::uint64_t session_cap = 0;  // see v1::CreditGrant.session_bytes
+    std::uint64_t session_cap = 0;   // see v1::CreditGrant.session_bytes
+    std::uint64_t unearned_cap = 0;  // see v1::CreditGrant.unearned_bytes
     BySizeClass<HostQueue> wait_queues;
     std::size_t claims = 0;
     bool is_changed = false;  // listed in `changed_hosts_`
@@ -73,6 +74,9 @@ class LinkCredit {
   /// A client's session at the router.
   struct Session {
     std::uint64_t id = 0;
+    /// The bytes that have recently left the router, as of `read_at_tick`. They earn a higher cap.
+    std::uint64_t read_bytes = 0;
+    std::uint64_t read_at_tick = 0;
     std::uint64_t sent_bytes = 0;  // that have not left the router yet
     /// The same by size class, plus the bytes that claims await from the router or have been given.
     BySizeClass<std::uint64_t> claimed_bytes{};
@@ -83,6 +87,8 @@ class LinkCredit {
   };
 
   Host& host_of(std::string_view name);
+  /// Returns the session's `read_bytes`, halved for each half second since they were recorded.
+  std::uint64_t recently_read(const Session& session) const;
   /// Serves the claims of `queue` in order from `credit`, and wakes them. Stops at the first claim
   /// that needs more than remains.
   static void distribute(HostQueue& queue, Credit& credit);

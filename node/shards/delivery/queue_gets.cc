@@ -49,8 +49,9 @@ Step QueueGets::serve(Queue& queue) {
   if (queue.pending_requeues > 0 || queue.awaits_index() ||
       subscriptions_.awaits_group_owners(queue))
     return Step::kRetryLater;
-  for (std::size_t passes = 0; queue.readers && !queue.readers->gets.empty();) {
-    const WaitingGet get = queue.readers->gets.front();
+  std::size_t passes = 0;
+  for (std::size_t index = 0; queue.readers && index < queue.readers->gets.size();) {
+    const WaitingGet get = queue.readers->gets[index];
     // The peer may have disconnected or closed the session while the get was pending.
     Consumer* consumer = subscriptions_.find(get.peer, get.consumer);
     if (consumer != nullptr) {
@@ -69,8 +70,12 @@ Step QueueGets::serve(Queue& queue) {
       const bool is_large = next.run.count > 0 && starts_large(next.run);
       if (is_large && get.small_only) {
         reply_too_large(get);
+      } else if (is_large && must_wait(*consumer, queue, next.run)) {
+        // As for a consumer, the queue waits only for the round trip to the router.
+        if (!consumer->claim()->is_blocked()) return Step::kRetryLater;
+        ++index;
+        continue;
       } else {
-        if (is_large && must_wait(*consumer, queue, next.run)) return Step::kRetryLater;
         queue.count_turn(lane, next.run.count);
         rates_.charge(queue, next.run.count, get.peer);
         deliver(get, *consumer, lane, next.run);
@@ -78,7 +83,7 @@ Step QueueGets::serve(Queue& queue) {
       consumer->end_wait();
     }
     passes = 0;
-    queue.readers->gets.pop_front();
+    queue.readers->gets.erase(queue.readers->gets.begin() + static_cast<std::ptrdiff_t>(index));
   }
   queue.drop_readers_if_unused();
   return Step::kDone;

@@ -34,7 +34,7 @@ class QueueGets {
 
   void on_get(PeerId peer, std::uint64_t request_id, Queue& queue, const v1::QueueGet& get);
   /// Replies to as many pending gets as possible. Returns kRetryLater if delivery must first wait
-  /// for a disk read, a log commit, a requeue in progress or a router's memory.
+  /// for a disk read, a log commit, a requeue in progress or a router's prompt grant.
   Step serve(Queue& queue);
   /// Retries the gets that wait for a router's memory, because their message may be gone.
   void on_tick();

@@ -37,9 +37,9 @@ bool ZmqSession::deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies) 
                              ZmqSocket::Bound::kWindow);
 }
 
-std::optional<std::uint64_t> ZmqSession::read_position() const {
+std::optional<ReadPosition> ZmqSession::read_position() const {
   if (is_idle()) return std::nullopt;
-  return shared_.output.delivered_bytes(peer_);
+  return ReadPosition{shared_.output.delivered_bytes(peer_)};
 }
 
 std::uint64_t ZmqSession::unsent_bytes() const {

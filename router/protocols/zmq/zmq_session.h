@@ -55,7 +55,7 @@ class ZmqSession final : public SessionOutput {
   void on_closed(const Session& session, bool stopping) override;
   void on_login_delayed(Duration limit) override { shared_.output.extend_login(peer_, limit); }
   std::uint64_t unsent_bytes() const override;
-  std::optional<std::uint64_t> read_position() const override;
+  std::optional<ReadPosition> read_position() const override;
   bool is_idle() const override { return queued_bytes() == 0; }
   Duration heartbeat() const override { return link_.heartbeat(); }
 

@@ -101,7 +101,7 @@ def test_receivers_that_read_nothing_lose_their_memory_to_those_that_wait(small_
         assert reader.message().payload == b"at once" and "session_shed" not in cluster.log("r1")
         send(cluster, "large", body)
         assert reader.message(timeout=150).payload == body
-    assert "has read nothing for 30 s" in cluster.log("r1")
+    assert "has stopped reading" in cluster.log("r1")
     # Its small messages were in nobody's way.
     assert payloads(busy.messages(2)) == ["long job", "next job"]
 

@@ -234,3 +234,21 @@ def test_devices_at_their_receive_maximum_hold_no_delivery_memory(photo_server, 
         reader, body = connect(photo_server), random.randbytes(6 * MIB)
         store(reader, "reports", [body])
         assert reader.get("reports").body == body
+
+
+@pytest.mark.parametrize("share", ["", "$share/workers/"])
+def test_the_receive_maximum_limits_the_prefetch_only_while_it_is_reached(photo_server, share):
+    def prefetch():
+        return photo_server.get("consumers")[-1]["prefetch_count"]
+
+    address = photo_server.address(listener="mqtt")
+    with mqtt_client.Client(address) as publisher, mqtt_client.Client(address, receive_maximum=2) as device:
+        device.subscribe(f"{share}prices", qos=1)
+        for qos, expected in (0, 128), (1, 2), (0, 128):
+            for _ in range(2):
+                publisher.publish("prices", qos=qos)
+            messages = device.messages(2, ack=False)
+            eventually(lambda: prefetch() == expected)
+            for message in messages:
+                device.ack(message)
+            device.ping()

@@ -120,6 +120,14 @@ TEST_F(DeliveryMemoryTest, SmallerMessagesUseTheLargePoolUnlessALargeOneWaits) {
   EXPECT_EQ(links_[0].grants.size(), 1u);
 }
 
+TEST_F(DeliveryMemoryTest, AMessageAwaitsEveryPoolThatCouldServeIt) {
+  const auto medium = fill(kOneMiB);
+  ASSERT_NE(medium.front().pool(), medium.back().pool());
+  demand(links_[0], kOneMiB);
+  pass(seconds(1));
+  for (const Reservation& held : medium) EXPECT_TRUE(memory_.is_awaited(held.pool(), "/"));
+}
+
 TEST_F(DeliveryMemoryTest, NodesAreServedInOrderAndKeepTheirPositionWhenADemandChanges) {
   auto held = fill(5 * kOneMiB);
   demand(links_[0], 16 * kOneMiB);

@@ -1,6 +1,7 @@
 #include "router/protocols/mqtt/delivery/deliveries.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/names/mqtt_topics.h"
 
@@ -196,6 +197,11 @@ Step Deliveries::write(const Outgoing& outgoing) {
              Step::kRetryLater) {
     return Step::kRetryLater;
   }
+  if (parts_.in_flight.is_full()) {
+    narrow_prefetch();
+  } else if (outgoing.qos == 0 && context_.client.receive_maximum < services.config.mqtt.prefetch) {
+    widen_prefetch(outgoing.source.consumer);
+  }
   std::string aliased_properties;
   context_.output.publish(with_alias(packet, aliased_properties));
   return Step::kDone;
@@ -215,6 +221,28 @@ PacketWriter::Delivery Deliveries::with_alias(const PacketWriter::Delivery& pack
   if (!context_.output.fits(aliased)) return packet;
   if (is_new) topic_aliases_.emplace(packet.topic, alias);
   return aliased;
+}
+
+void Deliveries::widen_prefetch(std::uint64_t consumer) {
+  if (consumer == 0 || widened_.contains(consumer)) return;
+  std::erase_if(widened_, [this](std::uint64_t earlier) {
+    return earlier != parts_.queue.consumer() && parts_.subscriptions.find(earlier) == nullptr;
+  });
+  widened_.insert(consumer);
+  set_prefetch(consumer, context_.services.config.mqtt.prefetch);
+}
+
+void Deliveries::narrow_prefetch() {
+  for (const std::uint64_t consumer : std::exchange(widened_, {}))
+    set_prefetch(consumer, context_.prefetch_count());
+}
+
+void Deliveries::set_prefetch(std::uint64_t consumer, std::uint32_t count) {
+  v1::Request request;
+  request.mutable_qos()->set_consumer(consumer);
+  request.mutable_qos()->set_prefetch_count(count);
+  // An error means that the consumer has ended.
+  context_.requests.send_once(std::move(request), [](const v1::Reply&, const SharedBytes&) {});
 }
 
 void Deliveries::settle(const InFlight::Source& source, v1::Outcome outcome) {

@@ -76,6 +76,11 @@ class Deliveries {
   /// Returns the packet with a topic alias, if the client accepts one and the packet still fits.
   /// `properties` receives the storage for its properties.
   PacketWriter::Delivery with_alias(const PacketWriter::Delivery& packet, std::string& properties);
+  /// Lifts the consumer's prefetch limit above the Receive Maximum, which QoS 0 ignores.
+  void widen_prefetch(std::uint64_t consumer);
+  /// Undoes that for all consumers. A message that cannot be sent would hold delivery memory.
+  void narrow_prefetch();
+  void set_prefetch(std::uint64_t consumer, std::uint32_t count);
   void settle(const InFlight::Source& source, v1::Outcome outcome);
   void count_discard(std::uint64_t& metric, const char* reason);
   /// Reports to the running traces that the next message is dropped. Its node sees only an ack.
@@ -86,6 +91,7 @@ class Deliveries {
   const Parts parts_;
   std::list<Unsent> unsent_;
   std::uint64_t unsent_bytes_ = 0;
+  std::set<std::uint64_t> widened_;  // see widen_prefetch()
   std::uint64_t discarded_ = 0;
   const char* discard_reason_ = "";  // of the latest dropped message
   std::map<std::string, std::uint16_t, std::less<>> topic_aliases_;

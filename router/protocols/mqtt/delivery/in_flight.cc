@@ -63,11 +63,14 @@ InFlight::Repeat InFlight::find_repeat(const Source& source) {
   return Repeat::kHandled;
 }
 
+bool InFlight::is_full() const {
+  return active_count_ >=
+         std::min<std::uint32_t>(context_.client.receive_maximum, kMaxActiveExchanges);
+}
+
 Step InFlight::start(const Source& source, std::uint8_t qos, std::uint16_t& packet_id) {
   const bool is_retained = source.consumer == 0;
-  if (active_count_ >=
-          std::min<std::uint32_t>(context_.client.receive_maximum, kMaxActiveExchanges) ||
-      (is_retained && retained_count_ >= context_.services.config.mqtt.prefetch)) {
+  if (is_full() || (is_retained && retained_count_ >= context_.services.config.mqtt.prefetch)) {
     return Step::kRetryLater;
   }
   while (!source.position && (last_free_id_ <= kLastQueueId || exchanges_.contains(last_free_id_)))

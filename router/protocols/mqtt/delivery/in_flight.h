@@ -51,6 +51,8 @@ class InFlight {
 
   /// Returns the number of retained messages that the client has not acknowledged or received.
   std::uint32_t retained_count() const { return retained_count_; }
+  /// Returns true if the client accepts no further message with QoS 1 or 2.
+  bool is_full() const;
   std::size_t size() const { return exchanges_.size(); }
 
  private:

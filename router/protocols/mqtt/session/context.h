@@ -115,7 +115,7 @@ struct Context : WireContext {
   void request(v1::Request message, OnReply on_reply);
   /// Checks that the user may still read `key`, the key of a filter or a topic, from the exchange.
   Status check_read_right(const std::string& key);
-  /// Returns the prefetch limit for the connection's consumers. A message beyond the client's
+  /// Returns the first prefetch limit of the connection's consumers. A message beyond the client's
   /// Receive Maximum could not be sent, and would hold delivery memory that others need.
   std::uint32_t prefetch_count() const {
     return std::min<std::uint32_t>(client.receive_maximum, services.config.mqtt.prefetch);

@@ -38,12 +38,14 @@ class LinkCreditTest : public MemoryDataCenterTest {
               peer);
     run_until_idle();
   }
-  void grant_standing(std::uint64_t bytes, std::uint64_t session_cap, PeerId peer = kRouter) {
+  void grant_standing(std::uint64_t bytes, std::uint64_t session_cap, PeerId peer = kRouter,
+                      std::uint64_t unearned_cap = UINT64_MAX) {
     v1::CreditGrant grant;
     grant.set_id(kStandingGrant);
     grant.set_vhost(definitions[0].vhost());
     grant.set_bytes(bytes);
     grant.set_session_bytes(session_cap);
+    grant.set_unearned_bytes(unearned_cap);
     center->on_grant(peer, grant);
     run_until_idle();
   }
@@ -102,6 +104,29 @@ TEST_F(LinkCreditTest, ASessionSpendsStandingCreditUpToItsCap) {
   EXPECT_EQ(demand(kSmallMessage).bytes(), 0u);
   consume(21, 1, 8);
   EXPECT_EQ(take(21).size(), 5u);
+}
+
+TEST_F(LinkCreditTest, ASessionEarnsItsCapByReadingAndLosesItWhileIdle) {
+  add(1, 1200, kJob);
+  grant_standing(1200 * kJob, 30 * kJob, kRouter, /*unearned_cap=*/0);
+  consume(1, 1, 7);
+  EXPECT_EQ(read(1), 4u);
+  for (int i = 0; i < 25; ++i) EXPECT_LE(read(1), 10u) << "this could be the socket's buffer";
+  for (int i = 0; i < 25; ++i) read(1);
+  EXPECT_EQ(read(1), 30u);
+  ticks(50);
+  EXPECT_EQ(read(1), 30u);
+  EXPECT_LE(read(1), 10u);
+}
+
+TEST_F(LinkCreditTest, ADemandReportsTheWholeWaitOfItsFirstMessage) {
+  for (const std::uint64_t queue : {1u, 2u}) {
+    add(queue, 1, kFile);
+    consume(queue, queue, queue);
+  }
+  ticks(30);
+  grant(kLargeMessage);
+  EXPECT_EQ(demand(kLargeMessage).waited_ms(), 3000u);
 }
 
 TEST_F(LinkCreditTest, TheConsumersOfASessionShareItsCap) {
@@ -240,6 +265,23 @@ TEST_F(LinkCreditTest, AGetOfALargeMessageWaitsForItsGrant) {
   EXPECT_TRUE(output->replies.empty());
   grant(kLargeMessage);
   EXPECT_EQ(reply_of(1000).reply.delivery().credit_bytes(), kFile - 64);
+}
+
+TEST_F(LinkCreditTest, AGetThatWaitsForItsRouterDoesNotStopTheQueue) {
+  add(1, 1, kFile);
+  v1::QueueRequest request;
+  request.set_request_id(1000);
+  request.set_queue_id(1);
+  request.mutable_get()->set_consumer(1);
+  center->on_queue_request(kRouter, request);
+  grant_standing(10 * kFile, 10 * kFile, PeerId{2});
+  consume(1, 1, 1, PeerId{2});
+  EXPECT_EQ(take(1, PeerId{2}).size(), 0u);
+  ticks(4);
+  EXPECT_EQ(take(1, PeerId{2}).size(), 1u);
+  ticks(1);
+  EXPECT_FALSE(reply_of(1000).reply.has_delivery());
+  EXPECT_EQ(demand(kLargeMessage).bytes(), 0u);
 }
 
 TEST_F(LinkCreditTest, ResumesAThousandWaitingSessions) {

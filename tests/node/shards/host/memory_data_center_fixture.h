@@ -188,6 +188,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     grant.set_vhost(vhost);
     grant.set_bytes(1ULL << 50);
     grant.set_session_bytes(1ULL << 50);
+    grant.set_unearned_bytes(1ULL << 50);
     center->on_grant(peer, grant);
   }
   /// Answers the node's demands as a router with unlimited memory would, and lets it deliver.
