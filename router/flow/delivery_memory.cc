@@ -156,9 +156,9 @@ bool DeliveryMemory::is_awaited(const MemoryPool* pool, std::string_view vhost) 
       // A virtual host that has used up its share waits only for its own sessions.
       const std::string& waiter = demand.request.vhost();
       return time_.now >= demand.since + kMinWait &&
-             (waiter == vhost || pool->is_within_share(waiter));
+             (waiter == vhost || (pool != &standing_pool_ && pool->is_within_share(waiter)));
     };
-    // Smaller messages also use the pool of the large ones, and standing credit.
+    // Smaller messages also use the large ones' pool, and their virtual host's standing credit.
     const bool serves_it = pool == &pools_[size_class] ||
                            (size_class != kLargeMessage &&
                             (pool == &pools_[kLargeMessage] || pool == &standing_pool_));

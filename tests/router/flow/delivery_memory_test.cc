@@ -126,6 +126,11 @@ TEST_F(DeliveryMemoryTest, AMessageAwaitsEveryPoolThatCouldServeIt) {
   demand(links_[0], kOneMiB);
   pass(seconds(1));
   for (const Reservation& held : medium) EXPECT_TRUE(memory_.is_awaited(held.pool(), "/"));
+  memory_.expect_deliveries(links_[1].node, "shop");
+  flush();
+  const Reservation other = spend(links_[1], links_[1].standing.at("shop"), 1000);
+  EXPECT_TRUE(memory_.is_awaited(other.pool(), "/"));
+  EXPECT_FALSE(memory_.is_awaited("shop"));
 }
 
 TEST_F(DeliveryMemoryTest, NodesAreServedInOrderAndKeepTheirPositionWhenADemandChanges) {
