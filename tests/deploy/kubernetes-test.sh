@@ -29,6 +29,16 @@ follow() {
     ${commands//--values /--values /test/}"
 }
 client() { in_machine kubectl exec client -- "$@"; }
+pod_ids() { kubectl get pods "$@" -o 'jsonpath={..metadata.uid}'; }
+is_replaced() { [ "$(pod_ids "$1")" != "$2" ]; }
+# lose_volumes POD...: kubectl's own wait can hang, because the StatefulSet creates objects with the same names.
+lose_volumes() {
+  local pod
+  local -A ids
+  for pod in "$@"; do ids[$pod]=$(pod_ids "$pod"); done
+  quietly kubectl delete --wait=false "${@/#/pvc/data-}" "${@/#/pod/}"
+  for pod in "$@"; do eventually is_replaced "$pod" "${ids[$pod]}"; done
+}
 
 cleanup() {
   local code=$?
@@ -172,7 +182,7 @@ expect_output '^3 replicas' fresh status </dev/null
 quietly fresh queue declare orders </dev/null
 seq 100 | quietly fresh publish --queue orders --lines --confirm
 leader=$(fresh queue list </dev/null | grep -o 'fresh-node-.')
-quietly kubectl delete "pvc/data-$leader" "pod/$leader"
+lose_volumes "$leader"
 eventually fresh status </dev/null
 fresh consume orders --count 100 --ack --timeout 60s </dev/null | cmp - <(seq 100) || fail "messages were lost"
 expect_refusal etcd.replicas helm upgrade fresh "$chart" --reuse-values --set nodes.replicas=2
@@ -296,7 +306,6 @@ start_publisher() {
 }
 start_publisher
 
-pod_ids() { kubectl get pods "$@" -o 'jsonpath={..metadata.uid}'; }
 # has_nodes COUNT: succeeds if the cluster has that many nodes, each with a pod and with shards.
 has_nodes() {
   [ "$(pod_ids --selector app.kubernetes.io/component=node | wc -w)" -eq "$1" ] &&
@@ -370,7 +379,7 @@ consume_everything() {
 consume_everything
 
 say "recovering a node that has lost its volume"
-quietly kubectl delete pvc/data-segue-node-1 pod/segue-node-1
+lose_volumes segue-node-1
 eventually kubectl wait pod/segue-node-1 --for 'jsonpath={.status.containerStatuses[0].lastState.terminated.exitCode}=73'
 quietly kubectl debug segue-node-1 --copy-to recovery --container node --same-node --keep-labels \
   --share-processes=false --profile restricted -- sleep infinity
@@ -412,7 +421,7 @@ eventually segue queue delete added
 upgrade --set nodes.replicas=3
 
 say "deleting the volumes of a node and of an etcd member"
-quietly kubectl delete pvc/data-segue-{node,etcd}-1 pod/segue-{node,etcd}-1
+lose_volumes segue-{node,etcd}-1
 eventually kubectl wait --for condition=Ready pod/segue-{node,etcd}-1
 eventually in_sync
 
