@@ -68,6 +68,13 @@ class LinkCreditTest : public MemoryDataCenterTest {
     run_until_idle();
   }
   void grant(SizeClass size_class) { grant(demand(size_class), demand(size_class).bytes()); }
+  void start_get(std::uint64_t request_id) {
+    v1::QueueRequest request;
+    request.set_request_id(request_id);
+    request.set_queue_id(1);
+    request.mutable_get()->set_consumer(1);
+    center->on_queue_request(kRouter, request);
+  }
   std::uint64_t returned_bytes() const {
     std::uint64_t bytes = 0;
     for (const auto& [peer, event] : output->credit_events)
@@ -256,11 +263,7 @@ TEST_F(LinkCreditTest, AGrantThatCrossesANewerDemandDoesNotAnswerIt) {
 
 TEST_F(LinkCreditTest, AGetOfALargeMessageWaitsForItsGrant) {
   add(1, 1, kFile);
-  v1::QueueRequest request;
-  request.set_request_id(1000);
-  request.set_queue_id(1);
-  request.mutable_get()->set_consumer(1);
-  center->on_queue_request(kRouter, request);
+  start_get(1000);
   ticks(3);
   EXPECT_TRUE(output->replies.empty());
   grant(kLargeMessage);
@@ -269,11 +272,7 @@ TEST_F(LinkCreditTest, AGetOfALargeMessageWaitsForItsGrant) {
 
 TEST_F(LinkCreditTest, AGetThatWaitsForItsRouterDoesNotStopTheQueue) {
   add(1, 1, kFile);
-  v1::QueueRequest request;
-  request.set_request_id(1000);
-  request.set_queue_id(1);
-  request.mutable_get()->set_consumer(1);
-  center->on_queue_request(kRouter, request);
+  start_get(1000);
   grant_standing(10 * kFile, 10 * kFile, PeerId{2});
   consume(1, 1, 1, PeerId{2});
   EXPECT_EQ(take(1, PeerId{2}).size(), 0u);
