@@ -110,7 +110,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         queues(lookup, node_requests, delivery, routes, peers),
         gets(lookup, delivery.gets(), publish, sessions, time),
         lists(lookup, node_requests, usage, sessions, budget),
-        report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, sessions, time),
+        report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, memory,
+               sessions, time),
         cluster(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
                 topology, report),
         mover(router_id, config.timeouts.shutdown, catalog, delivery, time),
@@ -638,6 +639,8 @@ std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
       parts.catalog, parts.nodes, parts.authenticator, parts.tokens, parts.report.report(),
       parts.local_clients.stalled_consumers(everyone));
   snapshot->add(parts.delivery_memory);
+  snapshot->add(parts.upload_memory);
+  snapshot->add(parts.local_clients.holders_in_long_wait(everyone));
   for (const auto& [name, protocol] : parts.wire.protocols())
     protocol->add_metrics(snapshot->report());
   return snapshot;

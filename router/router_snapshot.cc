@@ -6,6 +6,7 @@
 
 #include "common/config/listeners.h"
 #include "common/monitoring/cluster_health.h"
+#include "common/proto_helpers/listing.h"
 #include "common/proto_helpers/throttle.h"
 #include "common/text/enum_text.h"
 
@@ -115,6 +116,25 @@ void RouterSnapshot::add(const DeliveryMemory& memory) {
       .gauge("segue_router_delivery_wait_seconds",
              "How long the oldest message has waited for delivery memory.")
       .add(std::chrono::duration<double>(memory.longest_wait()).count());
+}
+
+void RouterSnapshot::add(const UploadMemory& memory) {
+  report_.gauge("segue_router_upload_memory_bytes", "The memory that is reserved for uploads.")
+      .add(memory.used_bytes());
+  report_
+      .gauge("segue_router_upload_wait_seconds",
+             "How long the oldest upload has waited for memory.")
+      .add(std::chrono::duration<double>(memory.longest_wait()).count());
+}
+
+void RouterSnapshot::add(const google::protobuf::RepeatedPtrField<v1::MemoryHolder>& holders) {
+  report_.gauge("segue_router_memory_holder_bytes",
+                "The largest holders of memory for which a message has waited 30 s.");
+  for (const v1::MemoryHolder& holder : holders) {
+    report_.add(
+        holder.bytes(),
+        {{"connection", short_connection_id(holder.session().router(), holder.session().id())}});
+  }
 }
 
 }  // namespace segue::router

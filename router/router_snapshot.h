@@ -27,6 +27,8 @@ class RouterSnapshot final : public metrics::Snapshot {
                  const v1::ClusterStatusOk& status, std::uint64_t stalled_consumers);
 
   void add(const DeliveryMemory& memory);
+  void add(const UploadMemory& memory);
+  void add(const google::protobuf::RepeatedPtrField<v1::MemoryHolder>& holders);
   /// Returns the metrics, to which the client protocols add their own.
   metrics::Report& report() { return report_; }
   Step collect() override { return Step::kDone; }

@@ -461,7 +461,8 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
                        printable(node.id()), counted(node.quarantined(), "damaged message"));
   }
   for (const Alarm& alarm : alarms_of(cluster)) {
-    if (alarm.kind == v1::ALARM_CERTIFICATE || alarm.kind == v1::ALARM_KEYS_FULL)
+    if (alarm.kind == v1::ALARM_CERTIFICATE || alarm.kind == v1::ALARM_KEYS_FULL ||
+        alarm.kind == v1::ALARM_MEMORY_WAIT)
       out += fmt::format("\nWarning for {}: {}", printable(alarm.member), alarm.reason);
     if (alarm.kind == v1::ALARM_CATALOG_FULL || alarm.kind == v1::ALARM_ETCD_MEMBER)
       out += "\nWarning: " + alarm.reason;

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <algorithm>
+#include <bit>
 #include <cstdint>
 #include <cstring>
 #include <functional>
@@ -141,12 +143,11 @@ class BodyView {
 };
 
 /// Returns the capacity for `needed` bytes of a string that is expected to reach `total` bytes. It
-/// is at most `total`. That size can come from a client, so it is also at most four times `needed`.
+/// is at most `total`. That size can come from a client, so the capacity is also less than four
+/// times `needed`, or twice up to 64 KiB.
 inline std::size_t capacity_towards(std::size_t needed, std::size_t total) {
-  constexpr std::size_t kGrowth = 4;
-  std::size_t capacity = total;
-  while (capacity / kGrowth >= needed) capacity /= kGrowth;
-  return capacity;
+  const bool is_far = needed > (64 << 10) && needed > total / 4;
+  return is_far ? total : std::min(total, std::bit_ceil(needed));
 }
 
 /// Appends `bytes` to a string that is expected to reach `total` bytes. If it does, it has no spare

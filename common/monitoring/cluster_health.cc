@@ -12,6 +12,7 @@
 #include "common/base/utf8.h"
 #include "common/names/mqtt_names.h"
 #include "common/names/mqtt_topics.h"
+#include "common/proto_helpers/listing.h"
 #include "common/text/number_format.h"
 #include "common/text/time_text.h"
 
@@ -66,6 +67,13 @@ std::string catalog_full_reason(const v1::ClusterStatusOk& cluster) {
   if (queues.empty()) return text;
   return fmt::format("{}. With the bindings to them, the largest queues or exchanges are {}", text,
                      fmt::join(queues, ", "));
+}
+
+std::string memory_wait_reason(const v1::RouterDescription& router) {
+  return fmt::format(
+      "a delivery or upload has waited {} for the router's memory.{} Fix or close slow clients, or "
+      "raise the router's memory_limit",
+      human_duration(router.memory_wait_ms()), holders_sentence(router.memory_holders()));
 }
 
 void add_node_alarms(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node,
@@ -284,6 +292,17 @@ std::string resize_problem(const v1::NodeDescription& node) {
       human_duration(node.resize_ms()));
 }
 
+std::string holders_sentence(const google::protobuf::RepeatedPtrField<v1::MemoryHolder>& holders) {
+  std::vector<std::string> names;
+  for (const v1::MemoryHolder& holder : holders) {
+    const v1::SessionDescription& session = holder.session();
+    names.push_back(fmt::format("{} on connection {} with {}", client_text(session),
+                                short_connection_id(session.router(), session.id()),
+                                human_bytes(holder.bytes())));
+  }
+  return names.empty() ? "" : fmt::format(" The largest holders are {}.", fmt::join(names, ", "));
+}
+
 std::string certificate_problem(Validity validity, std::int64_t now_ms) {
   constexpr std::chrono::milliseconds kMaxNotice = std::chrono::days(31);
   const auto [issued_ms, expires_ms] = validity;
@@ -360,6 +379,8 @@ std::vector<Alarm> alarms_of(const v1::ClusterStatusOk& cluster) {
                                     fmt::join(router.unreachable_nodes(), ", ")),
                         true});
     }
+    if (router.memory_wait_ms() >= kLongMemoryWaitMs)
+      alarms.push_back({v1::ALARM_MEMORY_WAIT, router.id(), memory_wait_reason(router), false});
     if (!router.down()) continue;
     alarms.push_back(
         {v1::ALARM_ROUTER_DOWN, router.id(), "the router is connected to no node", false});
@@ -391,7 +412,7 @@ bool degraded(const v1::ClusterStatusOk& cluster) {
   return std::ranges::any_of(alarms_of(cluster), [](const Alarm& alarm) {
     return alarm.kind == v1::ALARM_UNDER_REPLICATED || alarm.kind == v1::ALARM_ETCD ||
            alarm.kind == v1::ALARM_ETCD_MEMBER || alarm.kind == v1::ALARM_SLOW_NODE ||
-           alarm.kind == v1::ALARM_COPY_SET_ASIDE;
+           alarm.kind == v1::ALARM_COPY_SET_ASIDE || alarm.kind == v1::ALARM_MEMORY_WAIT;
   });
 }
 

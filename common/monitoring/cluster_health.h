@@ -95,6 +95,10 @@ std::string version_problem(const v1::ClusterStatusOk& cluster);
 
 /// A consumer counts as stalled once it has held messages for this long without settling any.
 inline constexpr std::uint64_t kStalledConsumerMs = 60'000;
+/// A delivery or upload that has waited this long for a router's memory raises an alarm.
+inline constexpr std::uint64_t kLongMemoryWaitMs = 30'000;
+/// Returns a sentence that names the holders, after a space. It is empty if there are none.
+std::string holders_sentence(const google::protobuf::RepeatedPtrField<v1::MemoryHolder>& holders);
 
 // ---- the cluster
 
@@ -125,8 +129,8 @@ std::vector<std::uint32_t> under_replicated_shards(const v1::ClusterStatusOk& cl
 /// and all shards are available.
 bool healthy(const v1::ClusterStatusOk& cluster);
 /// Returns true if a shard lacks an in-sync replica, or a node has a problem with etcd. A further
-/// failure may then make shards unavailable. Also returns true while a copy is set aside, or a node
-/// blocks publishes.
+/// failure may then make shards unavailable. Also returns true while a copy is set aside, a node
+/// blocks publishes, or a message has waited long for a router's memory.
 bool degraded(const v1::ClusterStatusOk& cluster);
 
 }  // namespace segue

@@ -164,6 +164,17 @@ groups:
           summary: "{{ $labels.member }} closed sessions because it was short of memory."
           runbook_url: docs/how-to/respond-to-alerts.md#seguesessionsshed
 
+      - alert: SegueMemoryWait
+        expr: segue_router_cluster_alarms{alarm="memory_wait"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            A delivery or upload has waited 30 s for the memory of {{ $labels.member }}.
+            {{- range printf "segue_router_memory_holder_bytes{job=%q,member=%q}" $labels.job $labels.member | query }}
+            Connection {{ .Labels.connection }} holds {{ humanize1024 .Value }}B.
+            {{- end }}
+          runbook_url: docs/how-to/respond-to-alerts.md#seguememorywait
+
       - alert: SegueDescriptorsLow
         expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) segue_info
         for: 5m

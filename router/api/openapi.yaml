@@ -1802,7 +1802,7 @@ components:
         resource:
           enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, router_cut_off,
                  shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside, resize_blocked, certificate,
-                 keys_full, catalog_full, etcd_member]
+                 keys_full, catalog_full, etcd_member, memory_wait]
     Overview:
       type: object
       properties:

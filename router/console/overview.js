@@ -28,9 +28,10 @@ const ALARMS = {
   keys_full: 'No room for keys',
   catalog_full: 'Catalog nearly full',
   etcd_member: 'etcd member down',
+  memory_wait: 'Waiting for memory',
 };
-const WARNINGS = ['catalog_full', 'certificate', 'clock_skew', 'keys_full', 'resize_blocked',
-  'slow_node', 'under_replicated'];
+const WARNINGS = ['catalog_full', 'certificate', 'clock_skew', 'keys_full', 'memory_wait',
+  'resize_blocked', 'slow_node', 'under_replicated'];
 
 export const alarmBanner = ({node, resource, reason}) =>
   banner(WARNINGS.includes(resource) ? 'warn' : 'bad',

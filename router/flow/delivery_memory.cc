@@ -25,11 +25,10 @@ DeliveryMemory::DeliveryMemory(std::uint64_t budget, const LoopTime& time) : tim
 }
 
 void DeliveryMemory::set_budget(std::uint64_t bytes) {
-  const std::uint64_t sixteenth = bytes / 16;
-  standing_pool_.set_capacity(3 * sixteenth);
-  pools_[kSmallMessage].set_capacity(2 * sixteenth);
-  pools_[kMediumMessage].set_capacity(sixteenth);
-  pools_[kLargeMessage].set_capacity(10 * sixteenth);
+  const BudgetShares shares{bytes};
+  standing_pool_.set_capacity(shares.standing_credit_bytes());
+  for (const SizeClass size_class : kSizeClasses)
+    pools_[size_class].set_capacity(shares.delivery_bytes(size_class));
 }
 
 // ---- input from the nodes

@@ -9,6 +9,7 @@
 #include "common/base/loop_time.h"
 #include "common/base/size_class.h"
 #include "common/base/status.h"
+#include "router/base/memory_shares.h"
 #include "router/flow/memory_pool.h"
 #include "router/flow/shared_bodies.h"
 #include "router/flow/standing_credit.h"

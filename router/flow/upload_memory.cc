@@ -2,70 +2,110 @@
 
 #include <algorithm>
 #include <bit>
+#include <ranges>
+#include <string_view>
+
+#include "common/base/check.h"
 
 namespace segue::router {
 
 namespace {
 
-/// An upload has stalled if less than a tenth of it arrives in this time.
-constexpr Duration kMaxUploadStall = std::chrono::seconds(30);
+// A client that sends 16 KiB/s never stalls. This rate leaves it room for overhead and jitter.
+constexpr std::int64_t kMinBytesPerSecond = 12 << 10;
+// While others wait, an upload with this lag gives back the memory that it has not filled.
+constexpr Duration kMaxReservedLag = std::chrono::seconds(1);
+// With this lag, it has stalled.
+constexpr Duration kMaxLag = std::chrono::seconds(30);
+// The memory of a stalled upload may go to further dead clients. A live one sends within a round
+// trip of being read, so these need much less time.
+constexpr Duration kMaxLagAfterStall = std::chrono::seconds(3);
+// An upload is fast if it would take at most this long, at the rate that it had before its wait.
+constexpr std::chrono::duration<double> kFastUploadTime{2};
 
 /// Returns the nominal size of the wait queue for a message of `bytes`.
 std::uint64_t nominal_size_of(std::uint64_t bytes) {
-  return size_class_of(bytes) == kLargeMessage ? std::bit_ceil(bytes) : 1 << 20;
+  return BySizeClass<std::uint64_t>{64 << 10, 1 << 20, std::bit_ceil(bytes)}[size_class_of(bytes)];
 }
 
 }  // namespace
 
+auto UploadMemory::queues_of(const std::string& vhost) const {
+  return std::ranges::subrange(wait_queues_.lower_bound({vhost, 0}),
+                               wait_queues_.upper_bound({vhost, UINT64_MAX}));
+}
+
 void UploadMemory::update(std::uint64_t budget, std::uint64_t charged_bytes,
                           BytesByVhost draining) {
-  const std::uint64_t eighth = budget / 8;
-  const std::uint64_t other_bytes = charged_bytes - std::min(charged_bytes, used_bytes());
-  const auto left_of = [&](std::uint64_t bytes) { return bytes - std::min(bytes, other_bytes); };
-  large_pool_.set_capacity(left_of(6 * eighth));
-  medium_pool_.set_capacity(std::min(eighth, left_of(7 * eighth)));
-  budget_ = budget;
+  shares_ = {budget};
+  unadmitted_pool_.set_capacity(shares_.unadmitted_upload_bytes());
+  unadmitted_pool_.prune();
+  // A socket may have read far ahead before its message's size was known. If that has overfilled
+  // the pool, fewer uploads are admitted.
+  std::uint64_t uploads = std::min(unadmitted_pool_.used(), unadmitted_pool_.capacity());
+  for (const MemoryPool& pool : pools_) uploads += pool.used();
+  const std::uint64_t other_bytes = charged_bytes - std::min(charged_bytes, uploads);
+  for (const SizeClass size_class : kSizeClasses) {
+    pools_[size_class].set_capacity(shares_.upload_bytes(size_class, other_bytes));
+    pools_[size_class].prune();
+  }
   charged_bytes_ = charged_bytes;
   draining_ = std::move(draining);
   draining_bytes_ = 0;
   for (const auto& [vhost, bytes] : draining_) draining_bytes_ += bytes;
   has_changed_ = true;
-  medium_pool_.prune();
-  large_pool_.prune();
+  for (Upload* const upload : awaited_uploads()) {
+    if (upload->state_ == Upload::State::kAdmitted && upload->lag() >= kMaxReservedLag &&
+        upload->need_.next < upload->reserved_bytes() &&
+        unadmitted_pool_.fits(upload->vhost(), upload->need_.next))
+      upload->give_back();
+  }
 }
 
-bool UploadMemory::has_waiters(const std::string& vhost, SizeClass size_class) const {
-  const auto waits = [&](const auto& queue) {
-    return size_class_of(queue.first.second) == size_class && queue.second.has_waiters();
-  };
-  return std::any_of(wait_queues_.lower_bound({vhost, 0}),
-                     wait_queues_.upper_bound({vhost, UINT64_MAX}), waits);
+std::uint64_t UploadMemory::used_bytes() const {
+  std::uint64_t bytes = unadmitted_pool_.used();
+  for (const MemoryPool& pool : pools_) bytes += pool.used();
+  return bytes;
+}
+
+std::uint64_t UploadMemory::bytes_outside(const std::string& vhost) const {
+  if (upload_count_ == 0) return 0;
+  std::uint64_t own = unadmitted_pool_.reserved_by(vhost);
+  for (const MemoryPool& pool : pools_) own += pool.reserved_by(vhost);
+  for (const auto& [key, queue] : queues_of(vhost))
+    own += queue.all.size() * Upload::kUnreservedBytes;
+  return used_bytes() + upload_count_ * Upload::kUnreservedBytes - own;
 }
 
 bool UploadMemory::allows_excess(const WaitQueueKey& key) const {
   // Only unconfirmed publishes are a reason to wait, as with a slow disk. Other memory may never be
   // freed, so waiting for it could stop the uploads forever.
-  if (draining_bytes_ < budget_ / 8) return true;
+  const std::uint64_t backlog = shares_.publish_backlog_bytes();
+  if (draining_bytes_ < 2 * backlog) return true;
   // The publishes may wait for one paused node. Leave room for smaller messages and for other
   // virtual hosts, which may go elsewhere.
   const auto& [vhost, max_bytes] = key;
   const auto own = draining_.find(vhost);
-  const bool has_backlog = own != draining_.end() && own->second >= budget_ / 16;
-  const std::uint64_t margin = std::min(max_bytes, budget_ / 16) * (has_backlog ? 4 : 1);
-  return charged_bytes_ + margin < budget_;
+  const bool has_backlog = own != draining_.end() && own->second >= backlog;
+  const std::uint64_t margin = std::min(max_bytes, backlog) * (has_backlog ? 4 : 1);
+  return charged_bytes_ + margin < shares_.budget;
 }
 
 MemoryPool* UploadMemory::find_room(const Upload& upload) {
   const auto fits = [&](const MemoryPool& pool) {
     const Reservation& present = upload.reservation_;
     const std::uint64_t kept = present.pool() == &pool ? present.bytes() : 0;
-    return pool.fits(upload.vhost(), upload.wanted_bytes_ - std::min(upload.wanted_bytes_, kept));
+    return pool.fits(upload.vhost(), upload.wanted_bytes() - std::min(upload.wanted_bytes(), kept));
   };
-  if (MemoryPool& own = own_pool(upload.size_class()); fits(own)) return &own;
+  if (MemoryPool& own = pools_[upload.size_class()]; fits(own)) return &own;
   // Smaller messages may use what large ones leave, but must not keep one waiting.
-  const bool may_borrow = upload.size_class() != kLargeMessage && fits(large_pool_) &&
-                          !has_waiters(upload.vhost(), kLargeMessage);
-  return may_borrow ? &large_pool_ : nullptr;
+  const auto has_large_waiters = [](const auto& queue) {
+    return size_class_of(queue.first.second) == kLargeMessage && !queue.second.waiting.empty();
+  };
+  MemoryPool& large = pools_[kLargeMessage];
+  return fits(large) && std::ranges::none_of(queues_of(upload.vhost()), has_large_waiters)
+             ? &large
+             : nullptr;
 }
 
 void UploadMemory::end_iteration() {
@@ -75,54 +115,78 @@ void UploadMemory::end_iteration() {
 
 void UploadMemory::serve(const WaitQueueKey& key, WaitQueue& queue) {
   const auto resume = [](Upload& upload, MemoryPool& pool) {
-    upload.take_from(pool);
+    upload.admit(pool);
     upload.wake_();
   };
-  while (queue.has_waiters()) {
-    const auto& first =
-        queue.before_last_step.empty() ? queue.before_earlier_step : queue.before_last_step;
-    Upload& next = *first.begin()->second;
+  while (!queue.waiting.empty()) {
+    Upload& next = *queue.waiting.begin()->second;
     MemoryPool* const pool = find_room(next);
     if (pool == nullptr) break;
     resume(next, *pool);
   }
-  if (!queue.has_waiters() || queue.unlimited != nullptr || !allows_excess(key)) return;
-  Upload& oldest = *std::ranges::find_if(queue.all, [](const auto& one) {
-                      return one.second->is_waiting_;
-                    })->second;
+  // A slow upload exceeds the limit only if its queue would otherwise stand still.
+  const auto& candidates = queue.admitted == 0 ? queue.waiting : queue.waiting_and_fast;
+  if (candidates.empty() || queue.unlimited != nullptr || !allows_excess(key)) return;
+  Upload& oldest = *candidates.begin()->second;
   queue.unlimited = &oldest;
-  charged_bytes_ += std::min(key.second, budget_ / 16);
-  resume(oldest, own_pool(oldest.size_class()));
+  charged_bytes_ += std::min(key.second, shares_.publish_backlog_bytes());
+  resume(oldest, pools_[oldest.size_class()]);
 }
 
 std::vector<SessionId> UploadMemory::waiting_sessions() const {
   std::vector<SessionId> sessions;
   for (const auto& [key, queue] : wait_queues_) {
-    for (const auto& [ticket, upload] : queue.all) {
-      if (upload->is_waiting_) sessions.push_back(upload->session_);
-    }
+    for (const auto& [ticket, upload] : queue.waiting) sessions.push_back(upload->session_);
   }
+  SEGUE_CHECK(sessions.size() == waiter_count_);
   return sessions;
 }
 
-std::set<SessionId> UploadMemory::stalled_sessions() const {
-  std::set<SessionId> sessions;
-  if (waiter_count_ == 0) return sessions;
-  // A virtual host that has used up its share waits only for its own sessions.
-  std::set<const MemoryPool*> full_pools;
+Duration UploadMemory::longest_wait() const {
+  TimePoint since = time_.now;
   for (const auto& [key, queue] : wait_queues_) {
-    const MemoryPool& pool =
-        size_class_of(key.second) == kLargeMessage ? large_pool_ : medium_pool_;
-    if (queue.has_waiters() && pool.is_within_share(key.first)) full_pools.insert(&pool);
+    for (const auto& [ticket, upload] : queue.waiting)
+      since = std::min(since, upload->waiting_since_);
+  }
+  return time_.now - since;
+}
+
+std::vector<Upload*> UploadMemory::awaited_uploads() const {
+  std::vector<Upload*> uploads;
+  if (waiter_count_ == 0) return uploads;
+  // A virtual host that has used up its share waits only for its own sessions.
+  std::set<std::string_view> waiting_vhosts;
+  bool has_full_pool = false;
+  for (const auto& [key, queue] : wait_queues_) {
+    if (queue.waiting.empty()) continue;
+    waiting_vhosts.insert(key.first);
+    has_full_pool |= pools_[size_class_of(key.second)].is_within_share(key.first);
   }
   for (const auto& [key, queue] : wait_queues_) {
+    if (!has_full_pool && !waiting_vhosts.contains(key.first)) continue;
     for (const auto& [ticket, upload] : queue.all) {
-      if (!upload->has_stalled()) continue;
-      const MemoryPool* const pool = upload->reservation_.pool();
-      if (full_pools.contains(pool) ||
-          has_waiters(key.first, pool == &large_pool_ ? kLargeMessage : kMediumMessage))
-        sessions.insert(upload->session_);
+      if (upload->reserved_bytes() > 0) uploads.push_back(upload);
     }
+  }
+  return uploads;
+}
+
+std::map<SessionId, std::uint64_t> UploadMemory::awaited_bytes() const {
+  std::map<SessionId, std::uint64_t> bytes;
+  for (const Upload* const upload : awaited_uploads())
+    bytes[upload->session_] = upload->reserved_bytes();
+  return bytes;
+}
+
+std::set<SessionId> UploadMemory::take_stalled_sessions() {
+  std::set<SessionId> sessions;
+  for (const Upload* const upload : awaited_uploads()) {
+    TimePoint& last_stall_at = upload->wait_queue_->second.last_stall_at;
+    const bool is_suspect = upload->has_waited_ && upload->state_ == Upload::State::kAdmitted &&
+                            last_stall_at >= time_.now - kMaxLag;
+    if (upload->is_paused_ || upload->lag() < (is_suspect ? kMaxLagAfterStall : kMaxLag)) continue;
+    sessions.insert(upload->session_);
+    last_stall_at = time_.now;
   }
   return sessions;
 }
@@ -136,68 +200,112 @@ Upload::Upload(UploadMemory& memory, SessionId session, const std::string& vhost
       wait_queue_(memory.wait_queues_.try_emplace({vhost, nominal_size_of(max_bytes)}).first),
       ticket_(++memory.last_ticket_),
       wake_(std::move(wake)),
-      reservation_(memory.own_pool(size_class()).reserve(vhost, 0)),
-      progressed_at_(memory.time_.now) {
+      started_at_(memory.time_.now),
+      reservation_(memory.unadmitted_pool_.reserve(vhost, 0)),
+      progressed_at_(started_at_) {
   wait_queue_->second.all.emplace(ticket_, this);
+  ++memory_.upload_count_;
 }
 
 Upload::~Upload() {
-  end_wait();
+  enter(State::kUnadmitted);
   UploadMemory::WaitQueue& queue = wait_queue_->second;
-  if (queue.unlimited == this) queue.unlimited = nullptr;
   queue.all.erase(ticket_);
-  if (queue.all.empty()) memory_.wait_queues_.erase(wait_queue_);
-  memory_.has_changed_ = true;
+  --memory_.upload_count_;
+  if (!queue.all.empty()) return;
+  SEGUE_CHECK(queue.admitted == 0 && queue.waiting.empty() && queue.unlimited == nullptr);
+  memory_.wait_queues_.erase(wait_queue_);
 }
 
-bool Upload::reserve(std::uint64_t used_bytes, std::uint64_t wanted_bytes, bool is_last_step) {
+bool Upload::reserve(const Need& need, bool is_paused) {
+  const TimePoint now = memory_.time_.now;
+  if (need.received > progress_bytes_) {
+    const auto bytes = static_cast<std::int64_t>(need.received - progress_bytes_);
+    const std::chrono::microseconds earned(1'000'000 * bytes / kMinBytesPerSecond);
+    progressed_at_ = std::min<TimePoint>(now, progressed_at_ + earned);
+    progress_bytes_ = need.received;
+  }
+  need_ = need;
+  if (state_ != State::kWaiting && need.next > reserved_bytes()) request();
   // The socket may have read ahead before the message's size was known.
-  if (used_bytes > reservation_.bytes()) reservation_.grow(used_bytes - reservation_.bytes());
-  end_wait();
-  if (wanted_bytes <= reservation_.bytes()) return true;
-  wanted_bytes_ = wanted_bytes;
+  if (state_ != State::kAdmitted && need.held > std::max(reserved_bytes(), kUnreservedBytes))
+    reservation_.grow(need.held - reserved_bytes());
+  const bool was_paused = std::exchange(is_paused_, is_paused || state_ == State::kWaiting);
+  if (was_paused && !is_paused_) progressed_at_ = now;
+  return state_ != State::kWaiting;
+}
+
+void Upload::request() {
+  const UploadMemory::WaitQueue& queue = wait_queue_->second;
+  if (queue.unlimited == this) return admit(memory_.pools_[size_class()]);
+  const bool is_first = queue.waiting.empty();
+  // The start of a large message takes only what it fills, so that a few clients cannot reserve
+  // the pool by announcing a size.
+  if (size_class_of(wanted_bytes()) == kLargeMessage && need_.next <= wanted_bytes() / 4) {
+    if (!need_.may_wait) return;
+    MemoryPool& pool = memory_.unadmitted_pool_;
+    if (is_first && pool.fits(vhost(), need_.next) &&
+        pool.reserved_by(vhost()) < memory_.shares_.starting_upload_bytes()) {
+      enter(State::kUnadmitted);
+      reservation_ = pool.reserve(vhost(), need_.next);
+      return;
+    }
+  }
+  if (MemoryPool* const pool = is_first ? memory_.find_room(*this) : nullptr) return admit(*pool);
+  if (need_.may_wait) enter(State::kWaiting);
+}
+
+std::uint64_t Upload::wanted_bytes() const {
+  const std::uint64_t usual = wait_queue_->second.usual_bytes;
+  return need_.has_size || need_.next > usual ? need_.whole : usual;
+}
+
+void Upload::finish() {
+  std::uint64_t& usual = wait_queue_->second.usual_bytes;
+  if (!need_.has_size) usual = std::max(need_.next, usual - usual / 8);
+}
+
+bool Upload::suits(std::uint64_t max_bytes) const {
+  return nominal_size_of(max_bytes) <= wait_queue_->first.second;
+}
+
+Duration Upload::lag() const {
+  return memory_.time_.now - memory_.time_.recent_pause - progressed_at_;
+}
+
+void Upload::admit(MemoryPool& pool) {
+  if (state_ == State::kWaiting) progressed_at_ = memory_.time_.now;
+  if (state_ != State::kAdmitted) enter(State::kAdmitted);
+  reservation_ = pool.reserve(vhost(), wanted_bytes());
+}
+
+void Upload::give_back() {
+  enter(State::kUnadmitted);
+  reservation_ = memory_.unadmitted_pool_.reserve(vhost(), need_.next);
+  wake_();
+}
+
+void Upload::enter(State state) {
   UploadMemory::WaitQueue& queue = wait_queue_->second;
-  MemoryPool* pool = queue.has_waiters() ? nullptr : memory_.find_room(*this);
-  if (queue.unlimited == this) pool = &memory_.own_pool(size_class());
-  if (pool != nullptr) {
-    take_from(*pool);
-    return true;
-  }
-  (is_last_step ? queue.before_last_step : queue.before_earlier_step).emplace(ticket_, this);
-  is_waiting_ = true;
-  ++memory_.waiter_count_;
+  const State previous = std::exchange(state_, state);
   memory_.has_changed_ = true;
-  return false;
-}
-
-bool Upload::suits(std::uint64_t total) const {
-  return size_class_of(total) == size_class() &&
-         nominal_size_of(total) <= wait_queue_->first.second;
-}
-
-void Upload::take_from(MemoryPool& pool) {
-  end_wait();
-  reservation_ = pool.reserve(vhost(), wanted_bytes_);
-}
-
-void Upload::end_wait() {
-  if (!std::exchange(is_waiting_, false)) return;
-  wait_queue_->second.before_last_step.erase(ticket_);
-  wait_queue_->second.before_earlier_step.erase(ticket_);
-  --memory_.waiter_count_;
-}
-
-void Upload::note_progress(std::uint64_t received, std::uint64_t total, bool is_paused) {
-  received_bytes_ = received;
-  if (std::exchange(is_paused_, is_paused) || received >= progress_bytes_ + total / 10) {
-    progressed_at_ = memory_.time_.now;
-    progress_bytes_ = received;
+  if (previous == State::kAdmitted) {
+    SEGUE_CHECK(queue.admitted > 0);
+    --queue.admitted;
+    if (queue.unlimited == this) queue.unlimited = nullptr;
+  } else if (previous == State::kWaiting) {
+    memory_.waiter_count_ -= queue.waiting.erase(ticket_);
+    queue.waiting_and_fast.erase(ticket_);
   }
-}
-
-bool Upload::has_stalled() const {
-  const LoopTime& time = memory_.time_;
-  return !is_paused_ && time.now - time.recent_pause >= progressed_at_ + kMaxUploadStall;
+  if (state == State::kAdmitted) ++queue.admitted;
+  if (state != State::kWaiting) return;
+  ++memory_.waiter_count_;
+  queue.waiting.emplace(ticket_, this);
+  has_waited_ = true;
+  waiting_since_ = memory_.time_.now;
+  const double part = static_cast<double>(need_.received) / static_cast<double>(wanted_bytes());
+  if (waiting_since_ - started_at_ <= kFastUploadTime * part)
+    queue.waiting_and_fast.emplace(ticket_, this);
 }
 
 }  // namespace segue::router

@@ -11,6 +11,7 @@
 #include "common/base/loop_time.h"
 #include "common/base/size_class.h"
 #include "router/base/ids.h"
+#include "router/base/memory_shares.h"
 #include "router/flow/memory_pool.h"
 
 namespace segue::router {
@@ -20,10 +21,11 @@ class Upload;
 /// Owns the router's memory for messages that have only partly arrived. See
 /// docs/design/flow-control.md.
 ///
-/// An upload reserves memory in steps, as its bytes arrive. Without memory its socket is not read.
-/// A virtual host has one wait queue for medium messages, and one for each power of two above. In
-/// each, uploads that need only their last step come first, and the oldest may exceed the limit. So
-/// one always finishes, and slow uploads do not stop those of another size. Not thread-safe.
+/// An upload is admitted whole, so that it can finish with what it holds. Until then it holds
+/// little, and its socket is not read. A virtual host has one wait queue for small messages, one
+/// for medium ones, and one for each power of two above. Each is served in order, and one of its
+/// uploads may exceed the limit. So slow uploads stop neither fast ones nor those of another size.
+/// Not thread-safe.
 class UploadMemory {
  public:
   using BytesByVhost = std::map<std::string, std::uint64_t, std::less<>>;
@@ -33,14 +35,21 @@ class UploadMemory {
 
   /// Sizes the pools by what the sessions leave of their `budget`. They use `charged_bytes`,
   /// including their uploads. Of those, `draining` are publishes that will soon have an outcome.
+  /// Also takes back the unfilled memory of silent uploads, if others wait for it.
   void update(std::uint64_t budget, std::uint64_t charged_bytes, BytesByVhost draining);
   /// Resumes the uploads that fit. Call before the connections have their turns.
   void end_iteration();
 
-  std::uint64_t used_bytes() const { return medium_pool_.used() + large_pool_.used(); }
+  std::uint64_t used_bytes() const;
+  /// Returns the most that the uploads of all other virtual hosts hold.
+  std::uint64_t bytes_outside(const std::string& vhost) const;
   std::vector<SessionId> waiting_sessions() const;
-  /// Returns the sessions whose uploads have stalled, and hold memory that others wait for.
-  std::set<SessionId> stalled_sessions() const;
+  /// Returns how long the oldest waiting upload has waited, or 0.
+  Duration longest_wait() const;
+  /// Returns how much each session holds of the memory for which uploads wait.
+  std::map<SessionId, std::uint64_t> awaited_bytes() const;
+  /// Returns those of the sessions whose uploads have stalled. The caller must close them.
+  std::set<SessionId> take_stalled_sessions();
 
  private:
   friend class Upload;
@@ -48,31 +57,33 @@ class UploadMemory {
   /// The uploads of one virtual host and range of sizes. They are listed by age, oldest first.
   struct WaitQueue {
     std::map<std::uint64_t, Upload*> all;
-    std::map<std::uint64_t, Upload*> before_last_step;     // waiting
-    std::map<std::uint64_t, Upload*> before_earlier_step;  // waiting
-    const Upload* unlimited = nullptr;                     // may exceed the limit
-
-    bool has_waiters() const { return !before_last_step.empty() || !before_earlier_step.empty(); }
+    std::map<std::uint64_t, Upload*> waiting;
+    std::map<std::uint64_t, Upload*> waiting_and_fast;
+    std::size_t admitted = 0;
+    const Upload* unlimited = nullptr;  // may exceed the limit
+    /// The memory that recent messages of unknown size have needed, or 0.
+    std::uint64_t usual_bytes = 0;
+    TimePoint last_stall_at = TimePoint::min();
   };
   using WaitQueueKey = std::pair<std::string, std::uint64_t>;  // the virtual host and largest size
 
   /// Returns the pool that has the memory which `upload` wants, or null.
   MemoryPool* find_room(const Upload& upload);
-  MemoryPool& own_pool(SizeClass size_class) {
-    return size_class == kLargeMessage ? large_pool_ : medium_pool_;
-  }
-  bool has_waiters(const std::string& vhost, SizeClass size_class) const;
+  auto queues_of(const std::string& vhost) const;
+  /// Returns the uploads that hold memory for which others wait.
+  std::vector<Upload*> awaited_uploads() const;
   /// Returns true if the sessions' budget has room for an upload beyond the limit of its pool.
   bool allows_excess(const WaitQueueKey& key) const;
   void serve(const WaitQueueKey& key, WaitQueue& queue);
 
   const LoopTime& time_;
-  MemoryPool medium_pool_;
-  MemoryPool large_pool_;
+  BySizeClass<MemoryPool> pools_;
+  MemoryPool unadmitted_pool_;
   std::map<WaitQueueKey, WaitQueue> wait_queues_;
   std::uint64_t last_ticket_ = 0;
+  std::size_t upload_count_ = 0;
   std::size_t waiter_count_ = 0;
-  std::uint64_t budget_ = 0;
+  BudgetShares shares_;
   std::uint64_t charged_bytes_ = 0;  // includes the excess that was allowed since update()
   BytesByVhost draining_;
   std::uint64_t draining_bytes_ = 0;  // the sum of `draining_`
@@ -82,50 +93,69 @@ class UploadMemory {
 /// Holds the memory for the unfinished message of one session. Not thread-safe.
 class Upload {
  public:
+  /// This much needs no reservation, because any socket may read as far ahead.
+  static constexpr std::uint64_t kUnreservedBytes = 16 << 10;
   /// The `max_bytes` of a message whose size is not known.
-  static constexpr std::uint64_t kAnySize = 1ull << 32;
+  static constexpr std::uint64_t kAnySize = 1ULL << 32;
+
+  /// The state of a message, in bytes.
+  struct Need {
+    std::uint64_t received = 0;
+    std::uint64_t held = 0;   // the memory that it has
+    std::uint64_t next = 0;   // the memory that it needs to grow
+    std::uint64_t whole = 0;  // the memory that it needs to finish, at most
+    bool has_size = true;     // false if `whole` is only the limit on all messages
+    bool may_wait = true;     // false until the client has filled the socket's least read-ahead
+  };
 
   /// `memory` must outlive this object. `max_bytes` is the message's size, or a bound for it.
-  /// `wake` reports that a wait has ended, and must not call this object.
+  /// `wake` reports that reserved_bytes() has changed, and must not call this object.
   Upload(UploadMemory& memory, SessionId session, const std::string& vhost, std::uint64_t max_bytes,
          std::function<void()> wake);
   ~Upload();
   Upload(const Upload&) = delete;
   Upload& operator=(const Upload&) = delete;
 
-  /// Returns true if the message's buffer may grow to `wanted_bytes`. Otherwise the upload joins
-  /// its wait queue. In both cases, reserves the `used_bytes` that the buffer already has.
-  bool reserve(std::uint64_t used_bytes, std::uint64_t wanted_bytes, bool is_last_step);
-  /// Records that `received` of about `total` bytes have arrived. Time does not count towards a
-  /// stall while the router has paused the socket.
-  void note_progress(std::uint64_t received, std::uint64_t total, bool is_paused);
-  /// Returns the value of the last note_progress().
-  std::uint64_t received_bytes() const { return received_bytes_; }
-  /// Returns true if a message of `total` bytes may stay in this upload's wait queue.
-  bool suits(std::uint64_t total) const;
+  /// Records the message's state, and reserves the memory that it needs. Returns false if it must
+  /// wait for that. Time does not count towards a stall during a wait, or while `is_paused`.
+  bool reserve(const Need& need, bool is_paused);
+  /// Records that the message is complete.
+  void finish();
+  std::uint64_t reserved_bytes() const { return reservation_.bytes(); }
+  /// Returns true if a message of at most `max_bytes` may stay in this upload's wait queue.
+  bool suits(std::uint64_t max_bytes) const;
 
  private:
   friend class UploadMemory;
 
+  enum class State : std::uint8_t { kUnadmitted, kWaiting, kAdmitted };
+
   const std::string& vhost() const { return wait_queue_->first.first; }
   SizeClass size_class() const { return size_class_of(wait_queue_->first.second); }
-  bool has_stalled() const;
-  /// Ends any wait, and makes the reservation `wanted_bytes_` of `pool`.
-  void take_from(MemoryPool& pool);
-  void end_wait();
+  /// Returns the size of the reservation that admits this upload.
+  std::uint64_t wanted_bytes() const;
+  /// Returns how far the client has fallen behind the slowest rate that is not a stall.
+  Duration lag() const;
+  /// Gets the memory for `need_`, or joins the wait queue.
+  void request();
+  void admit(MemoryPool& pool);
+  /// Keeps only the memory for the next bytes, and needs another admission for the rest.
+  void give_back();
+  void enter(State state);
 
   UploadMemory& memory_;
   const SessionId session_;
   const std::map<UploadMemory::WaitQueueKey, UploadMemory::WaitQueue>::iterator wait_queue_;
   const std::uint64_t ticket_;
   const std::function<void()> wake_;
+  const TimePoint started_at_;
   Reservation reservation_;
-  std::uint64_t wanted_bytes_ = 0;
-  std::uint64_t received_bytes_ = 0;
-  /// When the last tenth of the message had arrived, and the bytes at that time.
-  TimePoint progressed_at_;
+  Need need_;
+  State state_ = State::kUnadmitted;
+  TimePoint waiting_since_;
+  TimePoint progressed_at_;  // see lag()
   std::uint64_t progress_bytes_ = 0;
-  bool is_waiting_ = false;
+  bool has_waited_ = false;
   bool is_paused_ = false;
 };
 

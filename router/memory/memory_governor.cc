@@ -36,15 +36,13 @@ std::uint64_t left_after(std::uint64_t total, std::uint64_t used) {
 // Windows are powers of two, so that they rarely change.
 void send_window(Session& session, std::uint64_t memory_bytes, std::uint64_t max_window) {
   PublishLedger& ledger = *session.ledger();
-  const std::uint64_t current = ledger.options().window_bytes;
   const std::uint64_t memory_window = memory_bytes / ledger.amplification();
   const std::uint64_t window = std::clamp<std::uint64_t>(
       std::bit_floor(std::min(max_window, memory_window)), 1, ledger.options().credit_bytes);
-  ledger.window_reason = window == ledger.options().credit_bytes ? v1::THROTTLE_UNCONFIRMED_LIMIT
-                         : max_window < memory_window            ? v1::THROTTLE_BULK_PUBLISHER
-                                                                 : v1::THROTTLE_ROUTER_MEMORY;
-  if (current == 0 || current == window) return;
-  ledger.set_window(window);
+  const auto reason = window == ledger.options().credit_bytes ? v1::THROTTLE_UNCONFIRMED_LIMIT
+                      : max_window < memory_window            ? v1::THROTTLE_BULK_PUBLISHER
+                                                              : v1::THROTTLE_ROUTER_MEMORY;
+  if (!ledger.set_window(window, reason)) return;
   v1::RouterFrame frame;
   frame.mutable_credit()->set_window_bytes(window);
   session.send(frame);
@@ -61,8 +59,8 @@ std::string text_of(Closure::Reason reason, std::uint64_t bytes) {
       return "the client has stopped reading, while other clients wait for the memory of its "
              "messages";
     case Closure::Reason::kStalledUpload:
-      return "less than a tenth of the client's message has arrived in 30 s, while other clients "
-             "wait for its memory";
+      return "the client's message has stopped arriving, or arrives at less than 16 KiB/s, while "
+             "other clients wait for its memory";
     case Closure::Reason::kTooManyBlocked:
       return "too many publishers are blocked at this router; see `segue status` for the cause, "
              "or use publisher confirms";
@@ -96,6 +94,10 @@ std::uint64_t MemoryGovernor::awaited_bytes_of(const Session& session) const {
                     deliveries_.unawaited_bytes(session));
 }
 
+Duration MemoryGovernor::longest_wait() const {
+  return std::max(delivery_memory_.longest_wait(), upload_memory_.longest_wait());
+}
+
 std::uint64_t MemoryGovernor::own_bytes_of(const Session& session) const {
   return session.ledger()->memory_bytes() + deliveries_.memory_bytes(session) +
          session.output().unsent_bytes();
@@ -116,7 +118,7 @@ void MemoryGovernor::review() {
     charged_bytes_ += bytes;
     shared += session.shared_bytes();
     const PublishLedger& ledger = *session.ledger();
-    if (ledger.recent_bytes > 0 || ledger.unconfirmed() > 0) {
+    if (ledger.is_publishing()) {
       publishers.push_back(&session);
       has_blocked |= ledger.is_blocked(time_.now);
       if (!ledger.is_blocked(time_.now))
@@ -160,9 +162,9 @@ void MemoryGovernor::send_windows(const std::vector<Session*>& publishers) {
   for (Session* const session : publishers) {
     PublishLedger& ledger = *session->ledger();
     ledger.report_throttle(ledger.current_limit(), time_.now);
-    published.push_back({std::exchange(ledger.recent_bytes, 0), ledger.bulk_at});
+    published.push_back({ledger.take_recent_bytes(), ledger.bulk_at()});
     if (!ledger.is_blocked(time_.now)) {
-      may_block += ledger.may_block ? 1 : 0;
+      may_block += ledger.may_block() ? 1 : 0;
       continue;
     }
     for (Blocked* const sum : {&all_blocked, &blocked_by_vhost[session->identity().vhost]}) {
@@ -173,20 +175,27 @@ void MemoryGovernor::send_windows(const std::vector<Session*>& publishers) {
   bulk_window_.update(published, publishes_.take_feedback(), time_.now);
   if (bulk_window_.has_light_publisher()) publishes_.announce_light_publisher();
 
+  const BudgetShares shares{budget_};
+  const std::uint64_t headroom = ceiling() - budget_;
   for (std::size_t i = 0; i < publishers.size(); ++i) {
     PublishLedger& ledger = *publishers[i]->ledger();
-    ledger.bulk_at = published[i].bulk_at;
+    ledger.set_bulk_at(published[i].bulk_at);
     // The blocked publishers of another virtual host do not count for one that is not blocked.
     const Blocked blocked = ledger.is_blocked(time_.now) || blocked_by_vhost.empty()
                                 ? all_blocked
                                 : blocked_by_vhost[publishers[i]->identity().vhost];
     const std::uint64_t rivals = publishers.size() - all_blocked.sessions + blocked.sessions;
-    // Windows close well before sessions are, and leave a share for the next publisher.
-    std::uint64_t share = left_after(budget_ - budget_ / 4, charged_bytes_) / (rivals + 1);
+    // Neither do its uploads, as far as the process has room for them beyond the budget.
+    const std::uint64_t foreign_uploads =
+        std::min(upload_memory_.bytes_outside(publishers[i]->identity().vhost), headroom);
+    // Leave a share for the next publisher.
+    std::uint64_t share =
+        left_after(shares.window_bytes(), left_after(charged_bytes_, foreign_uploads)) /
+        (rivals + 1);
     // A window cannot be taken back when a disk fills up, and the input that waits behind it takes
     // up to twice as much memory again. So keep it small for every publisher that could be blocked.
-    if (ledger.may_block) {
-      const std::uint64_t room = std::min(budget_ / 8, left_after(budget_ / 4, blocked.bytes));
+    if (ledger.may_block()) {
+      const std::uint64_t room = shares.blockable_window_bytes(blocked.bytes);
       share = std::min(share, room / (may_block + blocked.sessions + 1));
     }
     send_window(*publishers[i], share, bulk_window_.of(published[i].bytes));
@@ -220,7 +229,7 @@ void MemoryGovernor::enforce_limits(std::uint64_t excess_sessions, bool has_bloc
                   [this](const auto& one) { return time_.now > one.second + kMaxStall; });
     next_stall_check_ = time_.now + std::chrono::milliseconds(last_stalls_.empty() ? 1000 : 250);
     checks_readers = delivery_memory_.has_waiters();
-    stalled_uploads = upload_memory_.stalled_sessions();
+    stalled_uploads = upload_memory_.take_stalled_sessions();
     std::erase_if(readers_, [this](const auto& reader) {
       return time_.now > reader.second.checked_at + kMaxCheckInterval;
     });
@@ -245,7 +254,7 @@ void MemoryGovernor::enforce_limits(std::uint64_t excess_sessions, bool has_bloc
   const OverloadLimits limits{.now = time_.now,
                               .block_timeout = block_timeout_,
                               .blocked_sessions = std::min(max_sessions_, shares_.sessions()) / 2,
-                              .blocked_bytes = budget_ / 2,
+                              .blocked_bytes = BudgetShares{budget_}.max_blocked_bytes(),
                               .excess_sessions = excess_sessions,
                               .excess_bytes = excess_bytes};
   for (const Closure& closure : choose_sessions_to_close(loads, limits)) carry_out(closure);

@@ -47,12 +47,15 @@ class MemoryGovernor {
   /// Counts bytes received from a client or node, and calls review() early under heavy traffic.
   void on_input(std::uint64_t bytes) {
     input_bytes_ += bytes;
-    if (input_bytes_ > shares_.limit / 16) review();
+    if (input_bytes_ > shares_.unmeasured_input_bytes()) review();
   }
   /// Calls review(). With many active sessions and little input, does so only on some ticks.
   void on_tick();
   /// Returns about how much the session holds of the memory for which deliveries wait.
   std::uint64_t awaited_bytes_of(const Session& session) const;
+  /// Returns how long the oldest delivery or upload has waited for memory, or 0.
+  Duration longest_wait() const;
+  const UploadMemory& uploads() const { return upload_memory_; }
   /// Returns true if so little is left for sessions that the catalog must not grow.
   bool exhausted() const { return budget_ == shares_.min_session_bytes(); }
   /// Returns true if lightweight sessions may be opened beyond MemoryShares::sessions().

@@ -142,32 +142,19 @@ v1::Diagnosis diagnose_backlog(const v1::QueueDescription& queue) {
 }
 
 v1::Diagnosis diagnose_memory_wait(const v1::ConsumerDescription& waiter) {
-  std::string holders;
-  for (const v1::MemoryHolder& holder : waiter.memory_holders()) {
-    const v1::SessionDescription& session = holder.session();
-    holders += fmt::format("{} {} on connection {} with {}",
-                           holders.empty() ? " The largest holders are" : ",", client_text(session),
-                           short_connection_id(session.router(), session.id()),
-                           human_bytes(holder.bytes()));
-  }
-  return cause(
-      v1::Diagnosis::CAUSE_ROUTER_MEMORY,
-      fmt::format("The next message waits for a router's memory, which holds messages that "
-                  "clients have not read yet.{}{}",
-                  holders, holders.empty() ? "" : "."));
+  return cause(v1::Diagnosis::CAUSE_ROUTER_MEMORY,
+               "The next message waits for a router's memory, which holds messages that clients "
+               "have not read yet." +
+                   holders_sentence(waiter.memory_holders()));
 }
 
 }  // namespace
 
-void add_holder(const std::string& router, const v1::ConsumerDescription& consumer,
-                v1::ConsumerDescription& holder) {
+void add_holder(const v1::ConsumerDescription& consumer, v1::ConsumerDescription& holder) {
   const auto rank = [](const v1::ConsumerDescription& one) {
     return std::tuple(one.waits_for_memory(), one.memory_holders_size(), one.held_ms());
   };
-  if (rank(consumer) <= rank(holder)) return;
-  holder = consumer;
-  for (v1::MemoryHolder& one : *holder.mutable_memory_holders())
-    one.mutable_session()->set_router(router);
+  if (rank(consumer) > rank(holder)) holder = consumer;
 }
 
 v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder) {

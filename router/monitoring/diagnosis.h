@@ -8,10 +8,9 @@
 
 namespace segue::router {
 
-/// Replaces `holder` with a `consumer` of `router`, if that explains the queue's backlog better: it
-/// waits for the router's memory, or else has held messages for a longer time.
-void add_holder(const std::string& router, const v1::ConsumerDescription& consumer,
-                v1::ConsumerDescription& holder);
+/// Replaces `holder` with `consumer`, if that explains the queue's backlog better: it waits for its
+/// router's memory, or else has held messages for a longer time.
+void add_holder(const v1::ConsumerDescription& consumer, v1::ConsumerDescription& holder);
 
 /// Names the most likely cause of a queue's backlog. `holder` is the result of add_holder() for all
 /// routers, and has no session if the user may not see it.

@@ -108,7 +108,7 @@ void QueueAttention::diagnose_step(const RouterPeers::Replies& replies) {
     v1::ConsumerDescription holder;
     for (const auto& [router, reply] : replies) {
       const auto& holders = reply.list_consumers_ok().consumers();
-      if (position < holders.size()) add_holder(router, holders[position], holder);
+      if (position < holders.size()) add_holder(holders[position], holder);
     }
     record(queue, holder);
     ++position;

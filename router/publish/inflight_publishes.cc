@@ -77,10 +77,8 @@ bool will_be_resent(const PendingPublish& publish) {
 
 // Returns the error of an earlier publish that `publish` must not overtake, or null.
 const v1::Error* earlier_rejection(const PendingPublish& publish) {
-  const auto& rejections = publish.ledger->lasting_rejections;
-  if (rejections.empty() || publish.wire.skips_sync()) return nullptr;
-  const auto found = rejections.find(publish.shard());
-  return found == rejections.end() ? nullptr : &found->second;
+  const v1::Error* const rejection = publish.ledger->lasting_rejection(publish.shard());
+  return rejection == nullptr || publish.wire.skips_sync() ? nullptr : rejection;
 }
 
 }  // namespace
@@ -233,9 +231,8 @@ void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
   }
   if (const v1::Error* const error = earlier_rejection(*publish)) return reject(*publish, *error);
   PublishLedger& ledger = *publish->ledger;
-  const bool expects_more =
-      ledger.pipelining.on_publish(backlog.route->node, ledger.pending > 0, time_.now);
-  if (publish->hold == nullptr) ++ledger.pending;
+  const bool expects_more = ledger.detect_pipelining(backlog.route->node, time_.now);
+  if (publish->hold == nullptr) ledger.add_pending_batch();
   PendingPublish& added = *publish;
   const auto entry =
       backlog.pending.emplace_hint(backlog.pending.end(), batch_id, std::move(publish));
@@ -378,7 +375,7 @@ void InflightPublishes::on_refusal(Backlog& backlog, Pending::iterator found,
 
 void InflightPublishes::reject(const PendingPublish& publish, const v1::Error& error) {
   if (is_temporary(error) && will_be_resent(publish))
-    publish.ledger->lasting_rejections.try_emplace(publish.shard(), error);
+    publish.ledger->keep_rejection(publish.shard(), error);
   listener_.on_refused(publish, error);
 }
 
@@ -387,7 +384,7 @@ void InflightPublishes::complete(Backlog& backlog, Pending::iterator found) {
   --backlog.in_flight;
   --in_flight_;
   backlog.peer->in_flight_bytes -= window_cost(publish);
-  if (publish.hold == nullptr) --publish.ledger->pending;
+  if (publish.hold == nullptr) publish.ledger->remove_pending_batch();
   backlog.last_reply_at = time_.now;
   backlog.stalled_since = backlog.down_since = TimePoint::max();
   backlog.pending.erase(found);
@@ -432,7 +429,7 @@ void InflightPublishes::refuse_overtaken(Backlog& backlog, const PendingPublish&
 InflightPublishes::Pending::iterator InflightPublishes::remove_unsent(Backlog& backlog,
                                                                       Pending::iterator found) {
   --backlog.unsent;
-  if (found->second->hold == nullptr) --found->second->ledger->pending;
+  if (found->second->hold == nullptr) found->second->ledger->remove_pending_batch();
   const bool was_next = found->first == backlog.next_unsent;
   auto next = backlog.pending.erase(found);
   if (was_next) {
@@ -588,7 +585,7 @@ void InflightPublishes::resume(Backlog& backlog) {
 void InflightPublishes::forget(PublishLedger& ledger) {
   for (auto& [key, backlog] : backlogs_) {
     backlog.notified.erase(ledger.options().session);
-    if (ledger.pending == 0) continue;
+    if (!ledger.has_pending_batches()) continue;
     for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
       const bool drop = !publish->second->sent && publish->second->ledger.get() == &ledger &&
                         publish->second->is_abandoned();
@@ -659,7 +656,7 @@ bool InflightPublishes::hold_if_due(const Backlog& backlog, PendingPublish& publ
   if (!has_stalled_for(is_retained ? timeout_ : kUnreportedPause)) return true;
   if (held_.has_room(publish)) {
     listener_.on_stored(publish, {});
-    --publish.ledger->pending;
+    publish.ledger->remove_pending_batch();
     held_.hold(publish);
     return true;
   }

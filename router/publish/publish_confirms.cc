@@ -175,9 +175,7 @@ void PublishConfirms::complete_split(const PendingPublish& publish, const Refusa
 }
 
 void PublishConfirms::schedule_flush(const std::shared_ptr<PublishLedger>& ledger) {
-  if (ledger->listed) return;
-  ledger->listed = true;
-  ledgers_to_flush_.push_back(ledger);
+  if (ledger->schedule_flush()) ledgers_to_flush_.push_back(ledger);
 }
 
 void PublishConfirms::audit_rejection(const Session& session, const v1::Error& error) const {
@@ -210,7 +208,7 @@ void PublishConfirms::flush(Session& session) {
 void PublishConfirms::end_iteration() {
   send_notices();
   for (const std::shared_ptr<PublishLedger>& ledger : ledgers_to_flush_) {
-    ledger->listed = false;
+    ledger->on_flush();
     if (ledger->closed()) continue;
     if (Session* session = context_.sessions.find(ledger->options().session)) flush(*session);
   }

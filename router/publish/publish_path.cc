@@ -48,7 +48,7 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   if (!admitted) return session.close(admitted);
   confirms_.count_received(count);
   shards().count_client_publishes(count);
-  session.ledger()->may_block |= options.when_stalled == WhenStalled::kBlock;
+  if (options.when_stalled == WhenStalled::kBlock) session.ledger()->on_blockable_publish();
 
   ReceivedBatch received{*std::move(batch), publish.first_seq(), publish.settled_below(),
                          context_.time,     options.skips_sync,  options.when_stalled};
@@ -87,7 +87,7 @@ PublishWait PublishPath::advance(IncomingBatch& incoming) {
 bool PublishPath::is_publishing(const Session& session, const v1::QueueDefinition& queue,
                                 std::uint64_t mark) const {
   const PublishLedger& ledger = *session.ledger();
-  if (ledger.pending == 0) return false;
+  if (!ledger.has_pending_batches()) return false;
   const auto is_pending = [&](const auto& part) {
     return shards().has_pending_for(ledger, ShardId(static_cast<std::uint16_t>(part.shard())),
                                     QueueId(part.id()), mark);
@@ -97,7 +97,7 @@ bool PublishPath::is_publishing(const Session& session, const v1::QueueDefinitio
 
 void PublishPath::end_session(Session& session) {
   if (const PublishLedger& ledger = *session.ledger();
-      ledger.may_block && ledger.unconfirmed() > 0 &&
+      ledger.may_block() && ledger.unconfirmed() > 0 &&
       is_blocking(ledger.throttle(context_.time.now)))
     quota_.log_dropped(session, ledger.unconfirmed(), session.end_reason());
   stats_.end_session(session);

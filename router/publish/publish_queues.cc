@@ -148,7 +148,7 @@ void PublishQueues::resume_deferred() {
   std::vector<std::pair<std::optional<TimePoint>, SessionId>> waiting;
   for (const auto& [session, queue] : queues_) {
     if (queue.wait == PublishWait::kCatalog || queue.wait == PublishWait::kQuota)
-      waiting.emplace_back(queue.session.ledger()->full_since, session);
+      waiting.emplace_back(queue.session.ledger()->full_since(), session);
   }
   std::ranges::sort(waiting);
   for (const auto& [since, session] : waiting) serve(session);
@@ -161,7 +161,7 @@ void PublishQueues::serve(SessionId session) {
   queue.wait = PublishWait::kCpuTime;  // an operation may cause further ones, which must queue
   set_wait(queue, handle_entries(queue));
   if (queue.wait != PublishWait::kNone) return;
-  queue.session.ledger()->full_since.reset();
+  queue.session.ledger()->on_queue_progress();
   if (queue.has_sent_blocked) confirms_.on_resumed(session, kCatalogShard);
   queues_.erase(found);
 }
@@ -214,16 +214,14 @@ void PublishQueues::set_wait(Queue& queue, PublishWait wait) {
   const Session& session = queue.session;
   PublishLedger& ledger = *session.ledger();
   queue.wait = wait;
-  ledger.queue_reason = throttle_reason_of(wait);
+  ledger.set_queue_reason(throttle_reason_of(wait));
   if (wait == PublishWait::kCpuTime) turns_.push(session.identity().vhost, session.id());
   if (wait == PublishWait::kMemory) awaiting_memory_.push_back(session.id());
   if (wait != PublishWait::kCatalog && wait != PublishWait::kQuota) return;
-  if (may_be_held(queue.entries.front().batch->received.when_stalled)) {
-    ledger.queue_reason = v1::THROTTLE_NONE;
-    return;
-  }
+  if (may_be_held(queue.entries.front().batch->received.when_stalled))
+    return ledger.set_queue_reason(v1::THROTTLE_NONE);
   if (wait == PublishWait::kQuota) ledger.report_blocked(context_.time.now);
-  ledger.report_throttle(ledger.queue_reason, context_.time.now);
+  ledger.report_throttle(throttle_reason_of(wait), context_.time.now);
   if (!std::exchange(queue.has_sent_blocked, true))
     confirms_.on_waiting(session.id(), kCatalogShard, queue.entries.front().batch->defer_reason);
 }

@@ -53,7 +53,7 @@ bool PublishQuota::only_removes_key(const v1::Properties& properties, const Rout
 void PublishQuota::apply(IncomingBatch& incoming) {
   const std::string& vhost = incoming.session.identity().vhost;
   const bool may_hold = may_be_held(incoming.received.when_stalled);
-  incoming.is_held |= may_hold && incoming.session.ledger()->held_for_space > 0;
+  incoming.is_held |= may_hold && incoming.session.ledger()->has_batches_held_for_space();
   // The batch will be rejected as a whole if its routes are incomplete.
   if (!usage_.is_limited(vhost) || incoming.route_bytes > context_.max_fan_out_bytes) return;
   const MessageBatch& batch = *incoming.batch;
@@ -90,10 +90,10 @@ void PublishQuota::defer_over_quota(IncomingBatch& incoming) {
     if (cause != nullptr && cause->reason() == Cause::VHOST_FULL) break;
     has_progress = true;
   }
-  std::optional<TimePoint>& full_since = incoming.session.ledger()->full_since;
-  if (has_progress) full_since.reset();
+  PublishLedger& ledger = *incoming.session.ledger();
+  if (has_progress) ledger.on_queue_progress();
   if (first == batch.count()) return;
-  if (!full_since) full_since = context_.time.now;
+  ledger.on_vhost_full(context_.time.now);
 
   std::vector<bool>& sent = incoming.received.selected;
   sent.resize(batch.count(), true);
@@ -122,7 +122,7 @@ void PublishQuota::hold(std::unique_ptr<PendingPublish> publish) {
   const bool has_copies = publish->split != nullptr || publish->pairs > publish->count;
   listener_.on_stored(*publish, {});
   held_.hold(*publish);
-  ++publish->ledger->held_for_space;
+  publish->ledger->add_batch_held_for_space();
   const std::string& vhost = publish->ledger->options().vhost;
   HeldParts& held = held_parts_[vhost];
   held.was_full |= usage_.refusal(vhost) != nullptr;
@@ -160,7 +160,7 @@ void PublishQuota::release(const std::string& vhost, HeldParts& held) {
       continue;
     }
     if (usage_.is_limited(vhost)) publish.quota = usage_.reserve(vhost, bytes);
-    --publish.ledger->held_for_space;
+    publish.ledger->remove_batch_held_for_space();
     partitions_.submit(std::move(part.publish));
   }
 }

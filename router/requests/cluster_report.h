@@ -9,6 +9,7 @@
 #include "common/config/config.h"
 #include "common/process/machine.h"
 #include "router/catalog/catalog_view.h"
+#include "router/memory/memory_governor.h"
 #include "router/nodes/catalog_leader_tracker.h"
 #include "router/publish/publish_path.h"
 #include "router/session/session_table.h"
@@ -21,8 +22,8 @@ class ClusterReport {
  public:
   ClusterReport(const ClusterConfig& config, std::string router_id, const CatalogView& catalog,
                 const ShardLeaders& leaders, const CatalogLeaderTracker& catalog_leader,
-                NodeTable& nodes, const PublishPath& publish, SessionTable& sessions,
-                const LoopTime& time)
+                NodeTable& nodes, const PublishPath& publish, const MemoryGovernor& memory,
+                SessionTable& sessions, const LoopTime& time)
       : router_id_(std::move(router_id)),
         routers_(config.routers),
         memory_limit_(config.find_router(router_id_)->memory_limit),
@@ -36,9 +37,11 @@ class ClusterReport {
         catalog_leader_(catalog_leader),
         nodes_(nodes),
         publish_(publish),
+        memory_(memory),
         sessions_(sessions),
         time_(time) {}
 
+  const std::string& router_id() const { return router_id_; }
   /// Names no queue and no topic, so every user may read the result.
   v1::ClusterStatusOk report() const;
   /// Adds the names behind the alarms, if the session's user may see everything.
@@ -78,6 +81,7 @@ class ClusterReport {
   const CatalogLeaderTracker& catalog_leader_;
   NodeTable& nodes_;
   const PublishPath& publish_;
+  const MemoryGovernor& memory_;
   SessionTable& sessions_;
   const LoopTime& time_;
   const TimePoint started_ = time_.now;

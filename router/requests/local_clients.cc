@@ -100,6 +100,7 @@ v1::Reply LocalClients::answer(const v1::RouterQuery& query) {
       router.set_stalled_consumers(stalled_consumers(query));
       router.set_movable_sessions(movable_sessions(query));
       add_blocked_sessions(query, router);
+      *router.mutable_memory_holders() = holders_in_long_wait(query);
       break;
     }
     default:
@@ -298,8 +299,11 @@ v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) c
   }
   const v1::QueueDefinition* const queue =
       catalog_.state().find_queue(query.vhost(), query.request().queue_status().name());
-  if (queue != nullptr && delivery_.waits_for_memory(QueueId(queue->id())))
-    *page.add_consumers() = describe_memory_wait(query);
+  if (queue != nullptr && delivery_.waits_for_memory(QueueId(queue->id()))) {
+    v1::ConsumerDescription& waiter = *page.add_consumers();
+    waiter.set_waits_for_memory(true);
+    *waiter.mutable_memory_holders() = memory_holders(query, /*uploads=*/{});
+  }
   if (found.empty()) return page;
   const Consumer& holder =
       *std::ranges::max(found, {}, [this](const Consumer* one) { return held_ms(*one); });
@@ -308,25 +312,34 @@ v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) c
   return page;
 }
 
-v1::ConsumerDescription LocalClients::describe_memory_wait(const v1::RouterQuery& query) const {
+LocalClients::MemoryHolders LocalClients::memory_holders(
+    const v1::RouterQuery& query, const std::map<SessionId, std::uint64_t>& uploads) const {
   constexpr std::size_t kListedHolders = 3;
   // A session with less has only its consumers and buffers.
   constexpr std::uint64_t kMinHeldBytes = 4 << 10;
   std::vector<std::pair<std::uint64_t, SessionId>> holders;
   sessions_.for_each([&](const Session& session) {
-    const std::uint64_t bytes = shows(query, &session) ? memory_.awaited_bytes_of(session) : 0;
+    if (!shows(query, &session)) return;
+    const auto upload = uploads.find(session.id());
+    const std::uint64_t bytes =
+        std::max(memory_.awaited_bytes_of(session), upload == uploads.end() ? 0 : upload->second);
     if (bytes >= kMinHeldBytes) holders.emplace_back(bytes, session.id());
   });
   std::ranges::sort(holders, std::greater());
   holders.resize(std::min(holders.size(), kListedHolders));
-  v1::ConsumerDescription waiter;
-  waiter.set_waits_for_memory(true);
+  MemoryHolders largest;
   for (const auto& [bytes, id] : holders) {
-    v1::MemoryHolder& holder = *waiter.add_memory_holders();
+    v1::MemoryHolder& holder = *largest.Add();
     *holder.mutable_session() = sessions_.find(id)->describe();
+    holder.mutable_session()->set_router(report_.router_id());
     holder.set_bytes(bytes);
   }
-  return waiter;
+  return largest;
+}
+
+LocalClients::MemoryHolders LocalClients::holders_in_long_wait(const v1::RouterQuery& query) const {
+  if (memory_.longest_wait() < std::chrono::milliseconds(kLongMemoryWaitMs)) return {};
+  return memory_holders(query, memory_.uploads().awaited_bytes());
 }
 
 v1::Reply LocalClients::longest_holders(const v1::RouterQuery& query) const {

@@ -16,6 +16,8 @@ namespace segue::router {
 /// Not thread-safe.
 class LocalClients {
  public:
+  using MemoryHolders = google::protobuf::RepeatedPtrField<v1::MemoryHolder>;
+
   /// `incarnation` makes the listed consumer ids unique in the cluster. The references must outlive
   /// this object.
   LocalClients(std::uint64_t incarnation, const CatalogView& catalog, SessionTable& sessions,
@@ -36,6 +38,8 @@ class LocalClients {
   v1::Reply answer(const v1::RouterQuery& query);
   /// Counts the consumers of the sessions that `query` may see. See kStalledConsumerMs.
   std::uint64_t stalled_consumers(const v1::RouterQuery& query) const;
+  /// Returns the largest holders that `query` may see, once a wait for memory raises an alarm.
+  MemoryHolders holders_in_long_wait(const v1::RouterQuery& query) const;
 
  private:
   static bool shows(const v1::RouterQuery& query, const Session* session);
@@ -48,8 +52,10 @@ class LocalClients {
   v1::ListConsumersOk list_consumers(const v1::RouterQuery& query) const;
   v1::ListConsumersOk longest_holder(const v1::RouterQuery& query) const;
   v1::Reply longest_holders(const v1::RouterQuery& query) const;
-  /// Describes a wait for memory, and the largest holders that the user may see.
-  v1::ConsumerDescription describe_memory_wait(const v1::RouterQuery& query) const;
+  /// Returns the sessions that the user may see with the most memory for which deliveries wait,
+  /// or with the most bytes in `uploads`.
+  MemoryHolders memory_holders(const v1::RouterQuery& query,
+                               const std::map<SessionId, std::uint64_t>& uploads) const;
   Status close(const v1::RouterQuery& query);
   void add_blocked_sessions(const v1::RouterQuery& query, v1::RouterDescription& router) const;
   std::uint32_t movable_sessions(const v1::RouterQuery& query) const;

@@ -83,7 +83,7 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
           if (header.frame_bytes() > 0 && (!oversized || header.age_ms() < oversized->age_ms()))
             oversized = header;
           for (const v1::ConsumerDescription& consumer : reply.list_consumers_ok().consumers()) {
-            add_holder(router, consumer, holder);
+            add_holder(consumer, holder);
             if (blocking != 0 && consumer.session().id() == blocking)
               (blocking_consumer = consumer).mutable_session()->set_router(router);
           }

@@ -42,7 +42,7 @@ Status PublishLedger::admit(std::uint64_t first_seq, std::uint32_t count, std::u
   published_ += count;
   unconfirmed_ += count;
   published_bytes_ += cost;
-  recent_bytes += cost;
+  recent_bytes_ += cost;
   return Status::ok();
 }
 
@@ -70,9 +70,9 @@ v1::Throttle PublishLedger::throttle(TimePoint now) const {
 
 v1::ThrottleReason PublishLedger::current_limit() const {
   if (unconfirmed_ == 0) return v1::THROTTLE_NONE;
-  if (queue_reason != v1::THROTTLE_NONE) return queue_reason;
+  if (queue_reason_ != v1::THROTTLE_NONE) return queue_reason_;
   const std::uint64_t used = options_.credit_bytes + published_bytes_ - granted_bytes_;
-  if (options_.window_bytes != 0 && used >= options_.window_bytes) return window_reason;
+  if (options_.window_bytes != 0 && used >= options_.window_bytes) return window_reason_;
   // A client stops short of these limits when its next batch does not fit.
   const auto is_near = [](std::uint64_t value, std::uint64_t limit) {
     return value >= limit - limit / 4;
@@ -84,8 +84,10 @@ v1::ThrottleReason PublishLedger::current_limit() const {
 }
 
 void PublishLedger::refund(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost) {
+  SEGUE_CHECK(last_seq - first_seq < unconfirmed_);
   unconfirmed_ -= last_seq - first_seq + 1;
   granted_bytes_ += cost;
+  SEGUE_CHECK(granted_bytes_ <= options_.credit_bytes + published_bytes_);
 }
 
 void PublishLedger::append(std::vector<NumberRange>& ranges, std::uint64_t first,

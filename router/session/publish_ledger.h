@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/base/range_set.h"
@@ -58,6 +59,7 @@ class PublishLedger {
     }
     ~Charge() {
       if (ledger_ == nullptr) return;
+      SEGUE_CHECK(batch_bytes_ <= ledger_->batch_bytes_ && bytes_ <= ledger_->charged_bytes_);
       ledger_->batch_bytes_ -= batch_bytes_;
       ledger_->charged_bytes_ -= bytes_;
     }
@@ -128,7 +130,12 @@ class PublishLedger {
   std::uint64_t published() const { return published_; }
   std::uint64_t unconfirmed() const { return unconfirmed_; }
   std::uint64_t granted_bytes() const { return granted_bytes_; }
-  void set_window(std::uint64_t bytes) { options_.window_bytes = bytes; }
+  /// Sets the publish window, and the limit that determines it. Returns true if the client observes
+  /// a window, and must be sent the new size.
+  bool set_window(std::uint64_t bytes, v1::ThrottleReason reason) {
+    window_reason_ = reason;
+    return options_.window_bytes != 0 && std::exchange(options_.window_bytes, bytes) != bytes;
+  }
 
   /// Records that `reason` limits the session at this moment. A lasting limit must be reported
   /// several times per second. `node` names the node concerned, if any.
@@ -159,30 +166,52 @@ class PublishLedger {
   void close() { closed_ = true; }
   bool closed() const { return closed_; }
 
-  /// True while a Confirm frame is scheduled for this session. PublishConfirms checks it to avoid
-  /// scheduling a second one.
-  bool listed = false;
-  /// The bytes that the session has published, including kMessageCost per message, since
-  /// MemoryGovernor last reset this counter.
-  std::uint64_t recent_bytes = 0;
-  /// True once the session has sent a publish that could block it.
-  bool may_block = false;
-  /// The limit that determines the size of the publish window.
-  v1::ThrottleReason window_reason = v1::THROTTLE_UNCONFIRMED_LIMIT;
-  /// When the session last published in bulk. See BulkWindow.
-  TimePoint bulk_at{};
-  /// The number of this session's batches that are unsent or awaiting a node's reply. A client
-  /// batch counts once for each shard that it goes to. Held batches do not count.
-  std::size_t pending = 0;
-  /// The number of its held batches that wait in PublishQuota.
-  std::size_t held_for_space = 0;
-  PipeliningDetector pipelining;
-  /// The first rejection by each shard, for Options::resends_in_order.
-  std::map<ShardId, v1::Error> lasting_rejections;
-  /// Why the head of the session's queue in PublishQueues waits.
-  v1::ThrottleReason queue_reason = v1::THROTTLE_NONE;
-  /// Set while that queue waits for space in the virtual host, to when it last made progress.
-  std::optional<TimePoint> full_since;
+  /// Records that a Confirm frame is scheduled. Returns false if one already was.
+  bool schedule_flush() { return !std::exchange(has_scheduled_flush_, true); }
+  void on_flush() { has_scheduled_flush_ = false; }
+
+  /// Returns the bytes that the session has published since the previous call, including
+  /// kMessageCost for each message.
+  std::uint64_t take_recent_bytes() { return std::exchange(recent_bytes_, 0); }
+  /// Returns true if there are such bytes, or unconfirmed messages.
+  bool is_publishing() const { return recent_bytes_ > 0 || unconfirmed_ > 0; }
+  /// Returns when the session last published in bulk. See BulkWindow.
+  TimePoint bulk_at() const { return bulk_at_; }
+  void set_bulk_at(TimePoint time) { bulk_at_ = time; }
+  /// Returns true once the session has sent a publish that could block it.
+  bool may_block() const { return may_block_; }
+  void on_blockable_publish() { may_block_ = true; }
+
+  /// Returns true if any batch is unsent or awaits a node's reply. A client batch counts once for
+  /// each shard that it goes to. Held batches do not count.
+  bool has_pending_batches() const { return pending_batches_ > 0; }
+  void add_pending_batch() { ++pending_batches_; }
+  void remove_pending_batch() { SEGUE_CHECK(pending_batches_-- > 0); }
+  /// Records a batch for `node`, before it becomes pending. See PipeliningDetector::on_publish().
+  bool detect_pipelining(const Node* node, TimePoint now) {
+    return pipelining_.on_publish(node, has_pending_batches(), now);
+  }
+  /// Returns true if any held batch waits in PublishQuota.
+  bool has_batches_held_for_space() const { return held_for_space_ > 0; }
+  void add_batch_held_for_space() { ++held_for_space_; }
+  void remove_batch_held_for_space() { SEGUE_CHECK(held_for_space_-- > 0); }
+
+  /// Remembers the first rejection by each shard, for Options::resends_in_order.
+  void keep_rejection(ShardId shard, const v1::Error& error) {
+    lasting_rejections_.try_emplace(shard, error);
+  }
+  /// Returns that rejection, or null.
+  const v1::Error* lasting_rejection(ShardId shard) const {
+    const auto found = lasting_rejections_.find(shard);
+    return found == lasting_rejections_.end() ? nullptr : &found->second;
+  }
+
+  /// Records why the head of the session's queue in PublishQueues waits.
+  void set_queue_reason(v1::ThrottleReason reason) { queue_reason_ = reason; }
+  /// While that queue waits for space in the virtual host, returns when it last made progress.
+  std::optional<TimePoint> full_since() const { return full_since_; }
+  void on_vhost_full(TimePoint now) { full_since_ = full_since_.value_or(now); }
+  void on_queue_progress() { full_since_.reset(); }
 
  private:
   void refund(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost);
@@ -209,6 +238,17 @@ class PublishLedger {
   TimePoint throttled_until_{};
   TimePoint blocked_since_{};
   TimePoint blocked_until_{};
+  std::uint64_t recent_bytes_ = 0;
+  TimePoint bulk_at_{};
+  std::size_t pending_batches_ = 0;
+  std::size_t held_for_space_ = 0;
+  PipeliningDetector pipelining_;
+  std::map<ShardId, v1::Error> lasting_rejections_;
+  std::optional<TimePoint> full_since_;
+  v1::ThrottleReason window_reason_ = v1::THROTTLE_UNCONFIRMED_LIMIT;
+  v1::ThrottleReason queue_reason_ = v1::THROTTLE_NONE;
+  bool has_scheduled_flush_ = false;
+  bool may_block_ = false;
 };
 
 }  // namespace segue::router

@@ -25,7 +25,7 @@ BufferedSocket::BufferedSocket(const tcp::SocketEvent& opened, const WireService
       output_(output),
       link_(link),
       min_read_ahead_(min_read_ahead),
-      uploads_(services.uploads, link),
+      uploads_(services, link, min_read_ahead),
       address_(opened.text) {
   allow_input(nullptr);
 }
@@ -73,23 +73,30 @@ void BufferedSocket::allow_input(const Session* session) {
   link_.on_memory_changed();
   std::uint64_t room = UINT64_MAX;
   if (!uploads_.is_idle(input_.awaited_bytes())) {
-    const bool has_waiting_frame =
-        !input_.unread().empty() && input_.awaited_bytes() <= input_.unread().size();
+    const bool has_waiting_frame = !input_.unread().empty() && !input_.lacks_bytes();
     // A client that does not read its replies has stopped its own upload.
     room = uploads_.room(input_, closed_ ? nullptr : session,
                          has_waiting_frame && !replies_backed_up());
   }
   if (closed_) return;
-  const std::uint64_t window =
-      std::clamp<std::uint64_t>(session == nullptr ? 0 : session->ledger()->options().window_bytes,
-                                min_read_ahead_, kMaxReadAhead);
+  const bool is_uploading = room != UINT64_MAX;
+  const std::uint64_t window = read_ahead(session, is_uploading);
   const std::uint64_t needed = std::max<std::uint64_t>(window / 2, input_.awaited_bytes());
-  if (allowed_ >= input_.consumed() + needed) return;
+  if (!is_uploading && allowed_ >= input_.consumed() + needed) return;
   std::uint64_t end = input_.consumed() + std::max(window, needed);
-  if (room != UINT64_MAX) end = std::min(end, input_.received() + room);
-  if (end <= allowed_) return;
-  allowed_ = end;
-  socket_->read_until(allowed_);
+  if (is_uploading) end = std::min(end, input_.received() + room);
+  if (std::exchange(allowed_, end) != end) socket_->read_until(end);
+}
+
+std::uint64_t BufferedSocket::read_ahead(const Session* session, bool is_uploading) {
+  // What is read ahead may be the start of a message that must wait. So a connection earns its
+  // read-ahead with small messages, and loses it with an upload.
+  const std::uint64_t input = input_.received() - std::exchange(seen_, input_.received());
+  const bool was_uploading = std::exchange(was_uploading_, is_uploading);
+  earned_read_ahead_ = was_uploading ? 0 : std::max(earned_read_ahead_, 4 * input);
+  std::uint64_t bytes = session == nullptr ? 0 : session->ledger()->options().window_bytes;
+  if (!is_uploading) bytes = std::min(bytes, earned_read_ahead_);
+  return std::clamp<std::uint64_t>(bytes, min_read_ahead_, kMaxReadAhead);
 }
 
 void BufferedSocket::write_ahead(std::string frame) {

@@ -25,9 +25,12 @@ class InputBuffer {
   /// until they have, so the caller must limit `count`.
   std::optional<std::string_view> peek(std::size_t count) {
     awaited_bytes_ = count;
-    if (unread().size() < count) return std::nullopt;
-    return unread().substr(0, count);
+    if (unread().size() >= count) return unread().substr(0, count);
+    is_open_ended_ = false;
+    return std::nullopt;
   }
+  /// Records that the message for which peek() has just failed may be longer than that `count`.
+  void set_open_ended() { is_open_ended_ = true; }
   /// Returns `part` of the input as a body. A large one can then be kept without a copy.
   BodyView body(std::string_view part) {
     if (part.size() >= kMinSharedBytes && shared_.empty())
@@ -49,6 +52,9 @@ class InputBuffer {
   std::uint64_t consumed() const { return received_ - unread().size(); }
   /// Returns the count of the last peek(), or 0 after consume().
   std::size_t awaited_bytes() const { return awaited_bytes_; }
+  /// Returns true if those bytes have not all arrived.
+  bool lacks_bytes() const { return awaited_bytes_ > unread().size(); }
+  bool is_open_ended() const { return is_open_ended_; }
   std::size_t memory_bytes() const { return buffer_.empty() ? shared_.size() : buffer_.capacity(); }
 
  private:
@@ -61,6 +67,7 @@ class InputBuffer {
   std::size_t position_ = 0;
   std::uint64_t received_ = 0;
   std::size_t awaited_bytes_ = 0;
+  bool is_open_ended_ = false;
 };
 
 /// The bytes for a client. A protocol's encoder derives from it, and appends to `buffer_` unless it
@@ -183,6 +190,8 @@ class BufferedSocket {
   Status verify_certificate() { return verify_ ? std::exchange(verify_, {})() : Status(); }
 
  private:
+  /// Returns how far to read ahead. `is_uploading` is true while uploads() limits the input.
+  std::uint64_t read_ahead(const Session* session, bool is_uploading);
   std::size_t write(tcp::OutputQueue bytes);
 
   const std::shared_ptr<tcp::Socket> socket_;
@@ -193,6 +202,9 @@ class BufferedSocket {
   InputBuffer input_;
   UploadGate uploads_;
   std::uint64_t allowed_ = 0;  // the socket may read this many bytes in total
+  std::uint64_t earned_read_ahead_ = 0;
+  std::uint64_t seen_ = 0;  // the input that had been received at the last read_ahead()
+  bool was_uploading_ = false;
   bool closed_ = false;
   bool disconnected_ = false;
   TimePoint last_output_at_;

@@ -8,44 +8,55 @@
 
 namespace segue::router {
 
+std::uint64_t UploadGate::expected_bytes(const InputBuffer& input) const {
+  constexpr std::uint64_t kFramingBytes = 64;
+  const std::uint64_t frame = input.lacks_bytes() ? input.awaited_bytes() : 0;
+  if (announced_bytes_ > 0 && frame <= announced_bytes_ + kFramingBytes)
+    return std::min(announced_bytes_, Upload::kAnySize - 1);
+  const bool is_open_ended = frame > Upload::kUnreservedBytes && input.is_open_ended();
+  return partial_bytes_ > 0 || is_open_ended ? Upload::kAnySize : frame;
+}
+
 std::uint64_t UploadGate::room(const InputBuffer& input, const Session* session, bool is_paused) {
-  const bool awaits_frame = input.awaited_bytes() > input.unread().size();
-  const std::uint64_t frame_bytes = awaits_frame ? input.unread().size() : 0;
-  Buffer buffer{latest_.size + frame_bytes, latest_.capacity, latest_.total};
-  if (partial_bytes_ == 0 && awaits_frame)
-    buffer = {frame_bytes, input.memory_bytes(), input.awaited_bytes()};
-  const std::uint64_t received = partial_bytes_ + frame_bytes;
-  const std::uint64_t total = std::min(std::max(buffer.total, received), Upload::kAnySize);
-  if (session == nullptr || total <= kUnreservedBytes) {
+  const bool has_consumed = std::exchange(consumed_, input.consumed()) != input.consumed();
+  if (has_consumed && partial_bytes_ == 0) finish();
+  const std::uint64_t total = expected_bytes(input);
+  if (session == nullptr || total <= Upload::kUnreservedBytes) {
     upload_.reset();
     return UINT64_MAX;
   }
-  // A message that has ended must not pass its position in the wait queue on to the next one.
-  const bool is_new = upload_ == nullptr || received < upload_->received_bytes();
-  const bool has_size = buffer.total > 0 && latest_.size <= buffer.total;
-  if (is_new || !upload_->suits(total)) {
+  if (upload_ == nullptr || !upload_->suits(total)) {
     // A growing message must not pass through every wait queue, because it could exceed the limit
     // in each.
-    const bool is_unbounded = size_class_of(total) == kLargeMessage && !(is_new && has_size);
-    upload_ =
-        std::make_unique<Upload>(memory_, session->id(), session->identity().vhost,
-                                 is_unbounded ? Upload::kAnySize : total, [this] { link_.wake(); });
+    upload_ = std::make_unique<Upload>(services_.uploads, session->id(), session->identity().vhost,
+                                       upload_ == nullptr ? total : Upload::kAnySize,
+                                       [this] { link_.wake(); });
   }
 
-  // Reserve only in proportion to what has arrived, so that announcing a size takes no memory.
-  const std::uint64_t ahead = std::clamp<std::uint64_t>(buffer.size, BufferedSocket::kMinReadAhead,
-                                                        BufferedSocket::kMaxReadAhead);
-  const std::uint64_t next_size = buffer.size + ahead;
-  const std::uint64_t capacity =
-      std::max<std::uint64_t>(buffer.capacity, has_size ? capacity_towards(next_size, buffer.total)
-                                                        : std::bit_ceil(next_size));
-  const bool is_last_step = has_size && capacity >= buffer.total;
-  const std::uint64_t others = partial_capacity_ - latest_.capacity;
-  const bool may_read = others + capacity <= kUnreservedBytes ||
-                        upload_->reserve(others + buffer.capacity, others + capacity, is_last_step);
-  upload_->note_progress(received, total, is_paused || !may_read);
-  if (!may_read) return 0;
-  return is_last_step ? UINT64_MAX : capacity - buffer.size;
+  Upload::Need need{.has_size = total != Upload::kAnySize};
+  // The unfinished frame includes its framing, which must not make the message look complete.
+  need.received =
+      std::min(partial_bytes_ + (input.lacks_bytes() ? input.unread().size() : 0), total - 1);
+  need.held = std::max<std::uint64_t>(partial_capacity_, need.received);
+  need.may_wait = need.received >= min_read_ahead_;
+  const std::uint64_t next_size = std::max(need.received + 1, 2 * Upload::kUnreservedBytes);
+  need.next = need.has_size ? capacity_towards(next_size, total) : std::bit_ceil(next_size);
+  // Announcing many interleaved messages reserves no more than one of them could.
+  const std::uint64_t max_bytes = services_.config.limits.max_message_bytes;
+  need.whole = std::min(total, std::max(need.next, need.held + max_bytes));
+  if (!need.has_size) need.whole = std::max(need.next, max_bytes);
+  if (!upload_->reserve(need, is_paused)) return 0;
+
+  const std::uint64_t limit = std::max<std::uint64_t>(upload_->reserved_bytes(), min_read_ahead_);
+  if (limit < total) return limit - need.received;
+  // Small messages are read many at a time. A larger one may be followed by one that must wait.
+  return size_class_of(total) == kSmallMessage ? UINT64_MAX
+                                               : total - need.received + min_read_ahead_;
+}
+
+void UploadGate::finish() {
+  if (upload_ != nullptr) upload_->finish();
+  upload_.reset();
 }
 
 void PartialMessage::append(std::string_view part, std::size_t total) {
@@ -53,14 +64,17 @@ void PartialMessage::append(std::string_view part, std::size_t total) {
   append_towards(bytes_, part, total);
   gate_.partial_capacity_ += memory_bytes();
   gate_.partial_bytes_ += part.size();
-  gate_.latest_ = {size(), memory_bytes(), total};
 }
 
 std::string PartialMessage::take() {
-  if (empty()) return {};
+  if (!empty()) gate_.finish();
+  return release();
+}
+
+std::string PartialMessage::release() {
+  announce(0);
   gate_.partial_bytes_ -= size();
   gate_.partial_capacity_ -= memory_bytes();
-  gate_.latest_ = {};
   return std::exchange(bytes_, {});
 }
 

@@ -59,7 +59,7 @@ class WireContext {
   /// would lose those that the router has not read yet.
   bool has_waiting_publishes() const {
     const Session* const session = link.session();
-    return session != nullptr && session->ledger()->may_block &&
+    return session != nullptr && session->ledger()->may_block() &&
            is_blocking(session->ledger()->throttle(time_.now));
   }
 

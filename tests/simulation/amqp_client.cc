@@ -40,6 +40,7 @@ void AmqpClient::kill() {
 void AmqpClient::vanish() {
   if (std::exchange(state_, State::kEnded) == State::kEnded) return;
   world_.trace(id(), "ends");
+  connection_->drop_unsent();
   on_ended();
 }
 

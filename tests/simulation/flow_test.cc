@@ -103,6 +103,17 @@ void start_slow_download(FlowRun& run, ShardId shard, std::size_t bytes) {
                                        .bytes_per_second = run.between(20, 100) * kKiB});
 }
 
+/// Starts `count` publishers of one message each, beside node links that have a delay.
+std::vector<AmqpPublisher*> start_uploads(FlowRun& run, std::size_t count,
+                                          const AmqpPublisher::Plan& plan) {
+  run.stop_traffic();  // to save CPU time during the long wait
+  for (SimulatedNode& member : run.cluster().nodes())
+    run.network().slow_down(run.busy_router(), member, 5ms, 10min);
+  std::vector<AmqpPublisher*> uploads(count);
+  for (AmqpPublisher*& upload : uploads) upload = &run.start_publisher(run.busy_router(), plan);
+  return uploads;
+}
+
 /// Starts random clients in both virtual hosts. Some of them stall, are killed or vanish.
 void run_random_clients(FlowRun& run, SimulatedRouter& publishers_router, std::size_t publishers) {
   World& world = run.world();
@@ -352,6 +363,37 @@ TEST(FlowSimulation, PublishManyLargeMessagesAtOnce) {
                                               .bytes_per_second = kUploadRate});
     }
     expect_small_messages(run, run.busy_router(), small, 40, "small publish waits");
+  });
+}
+
+TEST(FlowSimulation, PublishTenTimesMoreUploadsThanFit) {
+  for_each_seed({32}, [](FlowRun& run) {
+    // The virtual host may hold 6 MiB, and each message takes 4 s.
+    const std::size_t bytes = std::array{64 * kKiB, 200 * kKiB, 1200 * kKiB}[run.world().below(3)];
+    const std::size_t count = std::min<std::size_t>(10 * 6 * kMiB / bytes, 220);
+    const auto poolfuls = static_cast<int>(count * bytes / (6 * kMiB)) + 1;
+    const AmqpQueue queue = start_prompt_reader(run, run.quiet_router(), run.any_shard());
+    const auto uploads =
+        start_uploads(run, count, {.queue = queue, .bytes = bytes, .bytes_per_second = bytes / 4});
+    run.expect_within(poolfuls * 5s + 2s, "uploads finish one by one",
+                      [&] { return std::ranges::all_of(uploads, &AmqpPublisher::is_done); });
+  });
+}
+
+TEST(FlowSimulation, PublishAfterManyUploadersHaveVanished) {
+  for_each_seed({32}, [](FlowRun& run) {
+    constexpr int kPoolfuls = 10;
+    const std::size_t bytes = std::array{300 * kKiB, 1200 * kKiB, kLarge}[run.world().below(3)];
+    const AmqpQueue queue = start_prompt_reader(run, run.quiet_router(), run.any_shard());
+    AmqpPublisher::Plan plan{.queue = queue, .bytes = bytes, .bytes_per_second = bytes / 10};
+    plan.is_expendable = true;
+    const auto uploads = start_uploads(run, kPoolfuls * 6 * kMiB / bytes, plan);
+    run.run_for(5s);
+    for (AmqpPublisher* upload : uploads) upload->vanish();
+    plan.is_expendable = false;
+    plan.deadline = 32s + kPoolfuls * 5s + 10s;
+    plan.failure = "dead uploaders leave one by one";
+    expect_arrival(run, run.busy_router(), plan);
   });
 }
 

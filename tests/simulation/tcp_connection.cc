@@ -135,9 +135,13 @@ std::string TcpConnection::receive() {
   return bytes;
 }
 
-void TcpConnection::close() {
+void TcpConnection::drop_unsent() {
   unsent_.clear();
   sent_bytes_ = 0;
+}
+
+void TcpConnection::close() {
+  drop_unsent();
   transmit_end(to_router_);
 }
 

@@ -34,7 +34,9 @@ class TcpConnection final : public std::enable_shared_from_this<TcpConnection> {
   bool is_sending() const { return !unsent_.empty(); }
   /// Returns the bytes that have arrived, which lets the router write more.
   std::string receive();
-  /// Closes the client's end, and drops the bytes that do not fit the buffer.
+  /// Drops the queued bytes that do not fit the buffer.
+  void drop_unsent();
+  /// Does that, and closes the client's end.
   void close();
   /// Returns true if the router has closed the connection or has crashed. Input may remain.
   bool is_closed() const { return to_client_.has_ended || is_broken(); }

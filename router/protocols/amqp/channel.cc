@@ -59,8 +59,9 @@ void Channel::on_header(std::string_view payload) {
   keeps_body_ = missing_bytes_ <= context_.services.config.limits.max_message_bytes;
   expects_ = missing_bytes_ == 0 ? Frame::Type::kMethod : Frame::Type::kBody;
   if (missing_bytes_ == 0 || !keeps_body_) {
-    submit(incoming_.method, {incoming_.properties, {}, incoming_.body_size});
+    return submit(incoming_.method, {incoming_.properties, {}, incoming_.body_size});
   }
+  incoming_body_.announce(missing_bytes_);
 }
 
 void Channel::on_body(std::string_view payload) {
@@ -71,8 +72,10 @@ void Channel::on_body(std::string_view payload) {
   missing_bytes_ -= payload.size();
   if (missing_bytes_ == 0) expects_ = Frame::Type::kMethod;
   if (!keeps_body_) return;
-  if (payload.size() == incoming_.body_size)
+  if (payload.size() == incoming_.body_size) {
+    incoming_body_.announce(0);
     return submit(incoming_.method, {incoming_.properties, payload, incoming_.body_size});
+  }
   incoming_body_.append(payload, incoming_.body_size);
   if (missing_bytes_ > 0) return;
   const SharedBytes body = SharedBytes::from(incoming_body_.take());

@@ -6,6 +6,17 @@
 
 namespace segue::router::amqp10 {
 
+namespace {
+
+/// Returns true if the start of a frame shows that further frames will continue its message.
+bool announces_more(std::string_view start, std::size_t body_offset) {
+  Reader body(start.substr(std::min(body_offset, start.size())));
+  const Value performative = Value::read(body);
+  return performative.descriptor() == Descriptor::kTransfer && Composite(performative).flag(5);
+}
+
+}  // namespace
+
 Result<std::optional<Frame>> peek_frame(InputBuffer& input, std::size_t max_bytes) {
   const std::optional<std::string_view> header = input.peek(kFrameHeaderBytes);
   if (!header) return std::optional<Frame>();
@@ -22,7 +33,10 @@ Result<std::optional<Frame>> peek_frame(InputBuffer& input, std::size_t max_byte
   if (body_offset < kFrameHeaderBytes || body_offset > size || type > 1)
     return Status(Code::kFrameError, "a frame's header is malformed");
   const std::optional<std::string_view> bytes = input.peek(size);
-  if (!bytes) return std::optional<Frame>();
+  if (!bytes) {
+    if (announces_more(input.unread(), body_offset)) input.set_open_ended();
+    return std::optional<Frame>();
+  }
   if (body_offset == size) return std::optional(Frame{size, type == 1, channel, {}, {}});
   Reader body(bytes->substr(body_offset));
   const Value performative = Value::read(body);

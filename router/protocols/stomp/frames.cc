@@ -74,6 +74,7 @@ Result<const Frame*> FrameReader::peek(InputBuffer& input, Version version, cons
     // Doubling lets a body of unknown length arrive in few steps.
     input.peek(
         1 + (content_length_ ? scanned_ : std::min(2 * scanned_, body_start_ + limits.body_bytes)));
+    if (!content_length_) input.set_open_ended();
     return nullptr;
   }
   if (unread[scanned_] != '\0')

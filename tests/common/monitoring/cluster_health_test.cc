@@ -88,6 +88,17 @@ TEST(ClusterHealth, ARouterThatIsCutOffFromANodeIsUnhealthy) {
   EXPECT_FALSE(healthy(cluster));
 }
 
+TEST(ClusterHealth, ALongWaitForMemoryNamesTheHolders) {
+  auto cluster = text_proto<v1::ClusterStatusOk>(R"(
+      catalog_available: true routers {id: 'r2' memory_wait_ms: 29999
+        memory_holders {bytes: 5242880 session {router: 'r2' id: 7 address: '10.0.0.5'}}})");
+  EXPECT_FALSE(degraded(cluster));
+  cluster.mutable_routers(0)->set_memory_wait_ms(30'000);
+  EXPECT_TRUE(degraded(cluster));
+  EXPECT_NE(alarms_of(cluster).at(0).reason.find("10.0.0.5 on connection r2/7 with 5"),
+            std::string::npos);
+}
+
 TEST(ClusterHealth, NodesAreEmptyOnlyIfEachConnectedOneReportsNoCopy) {
   auto cluster = text_proto<v1::ClusterStatusOk>(R"(
       nodes {id: 'n1' connected: true} nodes {id: 'n2'} shards {replicas {node: 'n1'}})");

@@ -221,6 +221,35 @@ def test_uploads_that_stall_halfway_do_not_stop_smaller_ones(photo_server, conne
     assert publisher.ready("photos") == 2
 
 
+def test_waiting_uploads_hold_little_and_a_long_wait_names_the_holders(photo_server, connect):
+    channels = [connect(photo_server, product="camera") for _ in range(40)]
+    frames = memoryview(channels[0].publish_frames("photos", random.randbytes(15 * MIB)))
+    sent = dict.fromkeys((channel.connection.socket for channel in channels), 0)
+    for one in sent:
+        one.setblocking(False)
+
+    def send(step):
+        for one, at in sent.items():
+            with contextlib.suppress(BlockingIOError):
+                sent[one] += one.send(frames[at:at + step])
+
+    def trickle_until_the_alarm():
+        send(64 * KIB)
+        return [alarm for alarm in photo_server.get("overview")["alarms"] if alarm["resource"] == "memory_wait"]
+
+    alarm, = eventually(trickle_until_the_alarm, timeout=120)
+    assert len(re.findall(r"camera.*? on connection r1/\d+ with 15", alarm["reason"])) == 3
+    metrics = Scrape(photo_server, "r1")
+    assert metrics("segue_router_upload_wait_seconds") >= 30
+    assert metrics("segue_router_cluster_alarms", alarm="memory_wait") == 1
+    assert metrics("segue_router_memory_holder_bytes") == 3 * 15 * MIB
+    assert metrics("segue_router_upload_memory_bytes") < (8 * 15 + 13) * MIB
+    assert "The largest holders are camera" in photo_server.segue("status", code=1)
+
+    eventually(lambda: send(len(frames)) or photo_server.get("queues/%2F/photos")["messages"] == 40, timeout=120)
+    assert photo_server.get("overview")["alarms"] == []
+
+
 def test_devices_at_their_receive_maximum_hold_no_delivery_memory(photo_server, connect):
     address = photo_server.address(listener="mqtt")
     with contextlib.ExitStack() as stack:

@@ -321,6 +321,21 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_router_cluster_alarms{member="r1", alarm="memory_wait"}', values: 0 1}
+      - {series: 'segue_router_memory_holder_bytes{member="r1", connection="r1/7"}', values: _ 5242880}
+      - {series: 'segue_router_memory_holder_bytes{member="r2", connection="r2/9"}', values: _ 5242880}
+    alert_rule_test:
+      - {alertname: SegueMemoryWait, eval_time: 0m}
+      - alertname: SegueMemoryWait
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: r1, alarm: memory_wait}
+            exp_annotations:
+              summary: A delivery or upload has waited 30 s for the memory of r1. Connection r1/7 holds 5MiB.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguememorywait
+
+  - interval: 1m
+    input_series:
       - {series: 'process_open_fds{member="r1", instance="a"}', values: 500x4 900x10}
       - {series: 'process_max_fds{member="r1", instance="a"}', values: 1024x15}
       - {series: 'segue_info{member="r1", instance="a"}', values: 1x15}

@@ -53,10 +53,11 @@ TEST_F(DiagnosisTest, AWaitForMemoryNamesItsHoldersAndExplainsMoreThanAStalledCo
   waiter.set_waits_for_memory(true);
   v1::MemoryHolder& laptop = *waiter.add_memory_holders();
   laptop.mutable_session()->set_client_name("laptop");
+  laptop.mutable_session()->set_router("r2");
   laptop.set_bytes(12 << 20);
-  add_holder("r1", stalled, holder);
-  add_holder("r2", waiter, holder);
-  add_holder("r3", stalled, holder);
+  add_holder(stalled, holder);
+  add_holder(waiter, holder);
+  add_holder(stalled, holder);
   EXPECT_EQ(cause(), v1::Diagnosis::CAUSE_ROUTER_MEMORY);
   EXPECT_THAT(diagnose(queue, holder).text(),
               testing::ContainsRegex("holders are laptop.* on connection r2.* with 12.* MiB"));
