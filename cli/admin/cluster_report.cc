@@ -550,6 +550,7 @@ std::string cluster_json(const v1::ClusterStatusOk& cluster) {
   json.field("catalog_leader", cluster.catalog_leader());
   json.field("catalog_available", cluster.catalog_available());
   json.key("blocked_connections").raw(blocked_sessions_json(cluster));
+  write_alarms(json, alarms_of(cluster));
   json.key("routers").raw(json_array(cluster.routers(), router_json));
   json.key("nodes").raw(nodes_json(cluster));
   return json.key("shards").raw(json_array(cluster.shards(), shard_json)).end_object().take() +

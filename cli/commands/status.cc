@@ -18,7 +18,8 @@ namespace {
 constexpr const char* kStatusDescription =
     "Shows the cluster as seen by the connected router. Suitable as a health check: exits with 0 "
     "if all routers, nodes and shards are available, 1 if any is down, a node blocks publishes, "
-    "a router is cut off from a node or a message has waited 30 s for its memory, and 69 if no "
+    "a router is cut off from a node or a message has waited 30 s for a router's memory, and 69 if "
+    "no "
     "router is "
     "reachable. A replicated cluster also gives 1 while a shard is under-replicated or a node "
     "reports a problem with etcd or with the start of replication, so 0 means that it is safe to "

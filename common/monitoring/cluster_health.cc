@@ -71,8 +71,9 @@ std::string catalog_full_reason(const v1::ClusterStatusOk& cluster) {
 
 std::string memory_wait_reason(const v1::RouterDescription& router) {
   return fmt::format(
-      "a delivery or upload has waited {} for the router's memory.{} Fix or close slow clients, or "
-      "raise the router's memory_limit",
+      "{} has waited {} for the router's memory.{} Fix or close slow clients, or raise the "
+      "router's memory_limit",
+      router.memory_wait_is_upload() ? "a publisher's upload" : "a delivery to a consumer",
       human_duration(router.memory_wait_ms()), holders_sentence(router.memory_holders()));
 }
 

@@ -22,6 +22,9 @@ constexpr std::size_t kTurnBytes = 256 << 10;
 constexpr std::size_t kBytesPerPoll = 1 << 20;
 // The input that is still read after a write has failed.
 constexpr std::size_t kLastInputBytes = 64 << 10;
+// The output that the kernel takes beyond what is in flight. It would otherwise take up to 4 MiB
+// for a client that does not read, which looks like progress.
+constexpr int kMaxUnsentBytes = 512 << 10;
 constexpr std::chrono::seconds kCloseLinger{2};
 
 }  // namespace
@@ -97,6 +100,9 @@ class SocketSet::Connection final : public Socket {
   void start(std::shared_ptr<OpenSocket> socket) {
     if (ended_) return;
     socket_ = std::move(socket);
+    // After a failure, flow control only takes longer to notice a client that does not read.
+    ::setsockopt(socket_->descriptor(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kMaxUnsentBytes,
+                 sizeof kMaxUnsentBytes);
     set_.by_descriptor_[socket_->descriptor()] = this;
     cancel_ = nullptr;
     before_read_ = Next::kNothing;  // the server may have read ahead

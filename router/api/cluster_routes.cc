@@ -195,16 +195,6 @@ const v1::RouterDescription& answering_router(const v1::ClusterStatusOk& status)
   return self == status.routers().end() ? v1::RouterDescription::default_instance() : *self;
 }
 
-void write_alarms(JsonWriter& json, const std::vector<Alarm>& alarms) {
-  json.key("alarms").begin_array();
-  for (const Alarm& alarm : alarms) {
-    json.begin_object().field("node", alarm.member);
-    json.field("resource", enum_text(v1::AlarmKind_Name(alarm.kind)));
-    json.field("reason", alarm.reason).end_object();
-  }
-  json.end_array();
-}
-
 Routes cluster_routes() {
   return {{"GET", "overview", get_overview},
           {"GET", "cluster-name", get_cluster_name},

@@ -6,6 +6,7 @@
 
 #include "common/base/clock.h"
 #include "common/config/listeners.h"
+#include "common/json/objects/cluster_json.h"
 #include "common/text/number_format.h"
 #include "router/api/routes.h"
 

@@ -67,8 +67,6 @@ Result<v1::ClusterStatusOk> cluster_status(Call& call, bool all_routers = false)
 Result<v1::ClusterStatusOk> shard_status(Call& call);
 /// Returns the router that reported `status`.
 const v1::RouterDescription& answering_router(const v1::ClusterStatusOk& status);
-/// Writes the member `alarms`.
-void write_alarms(JsonWriter& json, const std::vector<Alarm>& alarms);
 /// Adds the consumers of `queue`, or of all queues if it is empty. A path's {vhost}
 /// restricts them further.
 Status add_consumers(Call& call, const std::string& queue, const AddRow& add);

@@ -17,11 +17,15 @@ constexpr std::int64_t kMinBytesPerSecond = 12 << 10;
 constexpr Duration kMaxReservedLag = std::chrono::seconds(1);
 // With this lag, it has stalled.
 constexpr Duration kMaxLag = std::chrono::seconds(30);
-// The memory of a stalled upload may go to further dead clients. A live one sends within a round
-// trip of being read, so these need much less time.
-constexpr Duration kMaxLagAfterStall = std::chrono::seconds(3);
+// Once many uploads have stalled, their memory probably goes to further dead clients. A live one
+// sends within a round trip of being read, so these get much less time.
+constexpr Duration kMaxSuspectLag = std::chrono::seconds(3);
+// What arrives this long after an admission was not just waiting in the socket's buffer.
+constexpr Duration kDrainTime = std::chrono::seconds(1);
 // An upload is fast if it would take at most this long, at the rate that it had before its wait.
 constexpr std::chrono::duration<double> kFastUploadTime{2};
+// A message of unknown size may be small. It may grow this far although others wait.
+constexpr std::uint64_t kMaxGuessedBytes = 256 << 10;
 
 /// Returns the nominal size of the wait queue for a message of `bytes`.
 std::uint64_t nominal_size_of(std::uint64_t bytes) {
@@ -55,9 +59,7 @@ void UploadMemory::update(std::uint64_t budget, std::uint64_t charged_bytes,
   for (const auto& [vhost, bytes] : draining_) draining_bytes_ += bytes;
   has_changed_ = true;
   for (Upload* const upload : awaited_uploads()) {
-    if (upload->state_ == Upload::State::kAdmitted && upload->lag() >= kMaxReservedLag &&
-        upload->need_.next < upload->reserved_bytes() &&
-        unadmitted_pool_.fits(upload->vhost(), upload->need_.next))
+    if (upload->wastes_admission() && unadmitted_pool_.fits(upload->vhost(), upload->need_.next))
       upload->give_back();
   }
 }
@@ -124,13 +126,15 @@ void UploadMemory::serve(const WaitQueueKey& key, WaitQueue& queue) {
     if (pool == nullptr) break;
     resume(next, *pool);
   }
-  // A slow upload exceeds the limit only if its queue would otherwise stand still.
-  const auto& candidates = queue.admitted == 0 ? queue.waiting : queue.waiting_and_fast;
-  if (candidates.empty() || queue.unlimited != nullptr || !allows_excess(key)) return;
-  Upload& oldest = *candidates.begin()->second;
-  queue.unlimited = &oldest;
+  if (queue.waiting.empty() || queue.unlimited != nullptr || !allows_excess(key)) return;
+  // A slow upload exceeds the limit only if its queue would otherwise stand still. Of the fast ones
+  // the newest does, because a crowd of older ones may only have seemed fast.
+  if (queue.admitted > 0 && queue.waiting_and_fast.empty()) return;
+  Upload& chosen = queue.admitted == 0 ? *queue.waiting.begin()->second
+                                       : *queue.waiting_and_fast.rbegin()->second;
+  queue.unlimited = &chosen;
   charged_bytes_ += std::min(key.second, shares_.publish_backlog_bytes());
-  resume(oldest, pools_[oldest.size_class()]);
+  resume(chosen, pools_[chosen.size_class()]);
 }
 
 std::vector<SessionId> UploadMemory::waiting_sessions() const {
@@ -146,7 +150,7 @@ Duration UploadMemory::longest_wait() const {
   TimePoint since = time_.now;
   for (const auto& [key, queue] : wait_queues_) {
     for (const auto& [ticket, upload] : queue.waiting)
-      since = std::min(since, upload->waiting_since_);
+      since = std::min(since, upload->state_since_);
   }
   return time_.now - since;
 }
@@ -181,12 +185,12 @@ std::map<SessionId, std::uint64_t> UploadMemory::awaited_bytes() const {
 std::set<SessionId> UploadMemory::take_stalled_sessions() {
   std::set<SessionId> sessions;
   for (const Upload* const upload : awaited_uploads()) {
-    TimePoint& last_stall_at = upload->wait_queue_->second.last_stall_at;
-    const bool is_suspect = upload->has_waited_ && upload->state_ == Upload::State::kAdmitted &&
-                            last_stall_at >= time_.now - kMaxLag;
-    if (upload->is_paused_ || upload->lag() < (is_suspect ? kMaxLagAfterStall : kMaxLag)) continue;
+    WaitQueue& queue = upload->wait_queue_->second;
+    const bool is_suspect = upload->is_unproven_ && upload->state_ == Upload::State::kAdmitted &&
+                            queue.suspicion >= queue.admitted;
+    if (upload->is_paused_ || upload->lag() < (is_suspect ? kMaxSuspectLag : kMaxLag)) continue;
     sessions.insert(upload->session_);
-    last_stall_at = time_.now;
+    queue.suspicion = std::min(queue.suspicion + 2, 2 * queue.admitted);
   }
   return sessions;
 }
@@ -224,6 +228,10 @@ bool Upload::reserve(const Need& need, bool is_paused) {
     const std::chrono::microseconds earned(1'000'000 * bytes / kMinBytesPerSecond);
     progressed_at_ = std::min<TimePoint>(now, progressed_at_ + earned);
     progress_bytes_ = need.received;
+    std::size_t& suspicion = wait_queue_->second.suspicion;
+    if (state_ == State::kAdmitted && now >= state_since_ + kDrainTime &&
+        std::exchange(is_unproven_, false) && suspicion > 0)
+      --suspicion;
   }
   need_ = need;
   if (state_ != State::kWaiting && need.next > reserved_bytes()) request();
@@ -236,18 +244,26 @@ bool Upload::reserve(const Need& need, bool is_paused) {
 }
 
 void Upload::request() {
-  const UploadMemory::WaitQueue& queue = wait_queue_->second;
+  UploadMemory::WaitQueue& queue = wait_queue_->second;
   if (queue.unlimited == this) return admit(memory_.pools_[size_class()]);
+  MemoryPool& unadmitted = memory_.unadmitted_pool_;
+  if (state_ == State::kAdmitted) {
+    // The message has outgrown its admission, and others of unknown size probably will too. What
+    // they hold must not keep them from being admitted again.
+    if (!need_.has_size) queue.usual_bytes = need_.whole;
+    enter(State::kUnadmitted);
+    reservation_ = unadmitted.reserve(vhost(), need_.held);
+  }
   const bool is_first = queue.waiting.empty();
   // The start of a large message takes only what it fills, so that a few clients cannot reserve
   // the pool by announcing a size.
   if (size_class_of(wanted_bytes()) == kLargeMessage && need_.next <= wanted_bytes() / 4) {
     if (!need_.may_wait) return;
-    MemoryPool& pool = memory_.unadmitted_pool_;
-    if (is_first && pool.fits(vhost(), need_.next) &&
-        pool.reserved_by(vhost()) < memory_.shares_.starting_upload_bytes()) {
-      enter(State::kUnadmitted);
-      reservation_ = pool.reserve(vhost(), need_.next);
+    const bool may_start =
+        (is_first && unadmitted.reserved_by(vhost()) < memory_.shares_.starting_upload_bytes()) ||
+        (!need_.has_size && need_.next <= kMaxGuessedBytes);
+    if (may_start && unadmitted.fits(vhost(), need_.next)) {
+      reservation_ = unadmitted.reserve(vhost(), need_.next);
       return;
     }
   }
@@ -273,6 +289,15 @@ Duration Upload::lag() const {
   return memory_.time_.now - memory_.time_.recent_pause - progressed_at_;
 }
 
+bool Upload::wastes_admission() const {
+  if (state_ != State::kAdmitted) return false;
+  const UploadMemory::WaitQueue& queue = wait_queue_->second;
+  const bool has_only_seemed_fast = queue.unlimited == this && queue.admitted > 1 &&
+                                    memory_.time_.now >= state_since_ + kFastUploadTime / 4 &&
+                                    need_.next <= reserved_bytes() / 4;
+  return has_only_seemed_fast || (lag() >= kMaxReservedLag && need_.next < reserved_bytes());
+}
+
 void Upload::admit(MemoryPool& pool) {
   if (state_ == State::kWaiting) progressed_at_ = memory_.time_.now;
   if (state_ != State::kAdmitted) enter(State::kAdmitted);
@@ -288,6 +313,7 @@ void Upload::give_back() {
 void Upload::enter(State state) {
   UploadMemory::WaitQueue& queue = wait_queue_->second;
   const State previous = std::exchange(state_, state);
+  state_since_ = memory_.time_.now;
   memory_.has_changed_ = true;
   if (previous == State::kAdmitted) {
     SEGUE_CHECK(queue.admitted > 0);
@@ -301,10 +327,9 @@ void Upload::enter(State state) {
   if (state != State::kWaiting) return;
   ++memory_.waiter_count_;
   queue.waiting.emplace(ticket_, this);
-  has_waited_ = true;
-  waiting_since_ = memory_.time_.now;
+  is_unproven_ = true;
   const double part = static_cast<double>(need_.received) / static_cast<double>(wanted_bytes());
-  if (waiting_since_ - started_at_ <= kFastUploadTime * part)
+  if (state_since_ - started_at_ <= kFastUploadTime * part)
     queue.waiting_and_fast.emplace(ticket_, this);
 }
 

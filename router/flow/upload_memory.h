@@ -63,7 +63,8 @@ class UploadMemory {
     const Upload* unlimited = nullptr;  // may exceed the limit
     /// The memory that recent messages of unknown size have needed, or 0.
     std::uint64_t usual_bytes = 0;
-    TimePoint last_stall_at = TimePoint::min();
+    /// Rises by two for each stalled upload, and falls by one for each that was alive after a wait.
+    std::size_t suspicion = 0;
   };
   using WaitQueueKey = std::pair<std::string, std::uint64_t>;  // the virtual host and largest size
 
@@ -136,6 +137,8 @@ class Upload {
   std::uint64_t wanted_bytes() const;
   /// Returns how far the client has fallen behind the slowest rate that is not a stall.
   Duration lag() const;
+  /// Returns true if the upload is too slow for the admission that it has.
+  bool wastes_admission() const;
   /// Gets the memory for `need_`, or joins the wait queue.
   void request();
   void admit(MemoryPool& pool);
@@ -152,10 +155,10 @@ class Upload {
   Reservation reservation_;
   Need need_;
   State state_ = State::kUnadmitted;
-  TimePoint waiting_since_;
+  TimePoint state_since_;
   TimePoint progressed_at_;  // see lag()
   std::uint64_t progress_bytes_ = 0;
-  bool has_waited_ = false;
+  bool is_unproven_ = false;  // has waited, and may have died meanwhile
   bool is_paused_ = false;
 };
 

@@ -55,6 +55,10 @@ class MemoryGovernor {
   std::uint64_t awaited_bytes_of(const Session& session) const;
   /// Returns how long the oldest delivery or upload has waited for memory, or 0.
   Duration longest_wait() const;
+  /// Returns true if that is an upload.
+  bool upload_waits_longest() const {
+    return upload_memory_.longest_wait() > delivery_memory_.longest_wait();
+  }
   const UploadMemory& uploads() const { return upload_memory_; }
   /// Returns true if so little is left for sessions that the catalog must not grow.
   bool exhausted() const { return budget_ == shares_.min_session_bytes(); }

@@ -186,6 +186,7 @@ void ClusterReport::add_statistics(v1::RouterDescription& description) const {
   description.set_unconfirmed(publish_.unconfirmed());
   description.set_held_messages(publish_.held().messages());
   description.set_memory_wait_ms(milliseconds_since(time_.now - memory_.longest_wait()));
+  description.set_memory_wait_is_upload(memory_.upload_waits_longest());
   description.set_uptime_ms(milliseconds_since(started_));
   description.set_pid(static_cast<std::uint32_t>(::getpid()));
   description.set_machine(machine_);

@@ -302,7 +302,7 @@ v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) c
   if (queue != nullptr && delivery_.waits_for_memory(QueueId(queue->id()))) {
     v1::ConsumerDescription& waiter = *page.add_consumers();
     waiter.set_waits_for_memory(true);
-    *waiter.mutable_memory_holders() = memory_holders(query, /*uploads=*/{});
+    *waiter.mutable_memory_holders() = memory_holders(query, /*of_uploads=*/false);
   }
   if (found.empty()) return page;
   const Consumer& holder =
@@ -312,17 +312,18 @@ v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) c
   return page;
 }
 
-LocalClients::MemoryHolders LocalClients::memory_holders(
-    const v1::RouterQuery& query, const std::map<SessionId, std::uint64_t>& uploads) const {
+LocalClients::MemoryHolders LocalClients::memory_holders(const v1::RouterQuery& query,
+                                                         bool of_uploads) const {
   constexpr std::size_t kListedHolders = 3;
   // A session with less has only its consumers and buffers.
   constexpr std::uint64_t kMinHeldBytes = 4 << 10;
   std::vector<std::pair<std::uint64_t, SessionId>> holders;
+  std::map<SessionId, std::uint64_t> uploads = memory_.uploads().awaited_bytes();
   sessions_.for_each([&](const Session& session) {
-    if (!shows(query, &session)) return;
-    const auto upload = uploads.find(session.id());
+    // A session that has no output to read holds no delivery.
+    if (!shows(query, &session) || (!of_uploads && !session.output().read_position())) return;
     const std::uint64_t bytes =
-        std::max(memory_.awaited_bytes_of(session), upload == uploads.end() ? 0 : upload->second);
+        of_uploads ? uploads[session.id()] : memory_.awaited_bytes_of(session);
     if (bytes >= kMinHeldBytes) holders.emplace_back(bytes, session.id());
   });
   std::ranges::sort(holders, std::greater());
@@ -339,7 +340,7 @@ LocalClients::MemoryHolders LocalClients::memory_holders(
 
 LocalClients::MemoryHolders LocalClients::holders_in_long_wait(const v1::RouterQuery& query) const {
   if (memory_.longest_wait() < std::chrono::milliseconds(kLongMemoryWaitMs)) return {};
-  return memory_holders(query, memory_.uploads().awaited_bytes());
+  return memory_holders(query, memory_.upload_waits_longest());
 }
 
 v1::Reply LocalClients::longest_holders(const v1::RouterQuery& query) const {

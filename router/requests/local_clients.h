@@ -52,10 +52,9 @@ class LocalClients {
   v1::ListConsumersOk list_consumers(const v1::RouterQuery& query) const;
   v1::ListConsumersOk longest_holder(const v1::RouterQuery& query) const;
   v1::Reply longest_holders(const v1::RouterQuery& query) const;
-  /// Returns the sessions that the user may see with the most memory for which deliveries wait,
-  /// or with the most bytes in `uploads`.
-  MemoryHolders memory_holders(const v1::RouterQuery& query,
-                               const std::map<SessionId, std::uint64_t>& uploads) const;
+  /// Returns the sessions that the user may see with the most memory for which deliveries or
+  /// uploads wait.
+  MemoryHolders memory_holders(const v1::RouterQuery& query, bool of_uploads) const;
   Status close(const v1::RouterQuery& query);
   void add_blocked_sessions(const v1::RouterQuery& query, v1::RouterDescription& router) const;
   std::uint32_t movable_sessions(const v1::RouterQuery& query) const;

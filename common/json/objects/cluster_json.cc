@@ -86,6 +86,16 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   return json.end_object().take();
 }
 
+void write_alarms(JsonWriter& json, const std::vector<Alarm>& alarms) {
+  json.key("alarms").begin_array();
+  for (const Alarm& alarm : alarms) {
+    json.begin_object().field("node", alarm.member);
+    json.field("resource", enum_text(v1::AlarmKind_Name(alarm.kind)));
+    json.field("reason", alarm.reason).end_object();
+  }
+  json.end_array();
+}
+
 std::string router_json(const v1::RouterDescription& router) {
   JsonWriter json;
   json.begin_object().field("name", router.id()).field("endpoint", router.endpoint());

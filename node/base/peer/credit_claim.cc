@@ -37,7 +37,7 @@ bool CreditClaim::has_turn() const {
 std::uint64_t CreditClaim::cap() const {
   if (session_ == nullptr || host_.unearned_cap >= host_.session_cap) return host_.session_cap;
   // A client that does not read still fills the buffers of its sockets, so that much earns little.
-  constexpr std::uint64_t kSocketBytes = 4 << 20;
+  constexpr std::uint64_t kSocketBytes = 768 << 10;
   constexpr std::uint64_t kMinCapBytes = 32 << 10;
   const std::uint64_t read = link_->recently_read(*session_);
   const std::uint64_t earned =

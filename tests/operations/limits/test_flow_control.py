@@ -244,7 +244,8 @@ def test_waiting_uploads_hold_little_and_a_long_wait_names_the_holders(photo_ser
     assert metrics("segue_router_cluster_alarms", alarm="memory_wait") == 1
     assert metrics("segue_router_memory_holder_bytes") == 3 * 15 * MIB
     assert metrics("segue_router_upload_memory_bytes") < (8 * 15 + 13) * MIB
-    assert "The largest holders are camera" in photo_server.segue("status", code=1)
+    assert "a publisher's upload has waited" in photo_server.segue("status", code=1)
+    assert "The largest holders are camera" in photo_server.segue("status", "--json", code=1)
 
     eventually(lambda: send(len(frames)) or photo_server.get("queues/%2F/photos")["messages"] == 40, timeout=120)
     assert photo_server.get("overview")["alarms"] == []

@@ -66,8 +66,10 @@ class UploadMemoryTest : public testing::Test {
     for (std::uint64_t session = 1; session <= 9; ++session) {
       announce(session, kLarge);
       ASSERT_EQ(receive(session, bytes), session <= 7);
+      if (session == 8) {
+        ASSERT_THAT(resumed(), ElementsAre(8));
+      }
     }
-    ASSERT_THAT(resumed(), ElementsAre(8));
     ASSERT_TRUE(receive(8, bytes));
   }
   std::vector<std::uint64_t> resumed() {
@@ -204,6 +206,49 @@ TEST_F(UploadMemoryTest, DeadUploadsLeaveTogetherAndTheirSuccessorsSooner) {
   time_.now += seconds(3);
   receive(9, 4 * kMiB + 48 * kKiB);
   EXPECT_EQ(memory_.take_stalled_sessions().size(), successors.size() - 1);
+}
+
+TEST_F(UploadMemoryTest, OneDeadUploadDoesNotShortenTheTimeoutOfOthers) {
+  fill();
+  time_.now += seconds(30);
+  for (std::uint64_t session = 2; session <= 8; ++session) receive(session, 5 * kMiB);
+  EXPECT_THAT(memory_.take_stalled_sessions(), ElementsAre(SessionId(1)));
+  clients_.erase(1);
+  clients_.erase(2);
+  EXPECT_THAT(resumed(), ElementsAre(9));
+  receive(9, 5 * kMiB);
+  announce(10, kLarge);
+  EXPECT_FALSE(receive(10, 4 * kMiB));
+  time_.now += seconds(10);
+  EXPECT_THAT(memory_.take_stalled_sessions(), IsEmpty());
+}
+
+TEST_F(UploadMemoryTest, AnUploadThatOnlySeemedFastMakesWayForAFastOne) {
+  fill();
+  clients_.erase(8);
+  EXPECT_FALSE(start(10));
+  EXPECT_THAT(resumed(), ElementsAre(10));
+  time_.now += std::chrono::milliseconds(500);
+  receive(10, 100 * kKiB);
+  EXPECT_FALSE(start(11));
+  memory_.update(kBudget, 0, {});
+  EXPECT_THAT(resumed(), ElementsAre(10, 11));
+  EXPECT_EQ(reserved(10), 128 * kKiB);
+}
+
+TEST_F(UploadMemoryTest, MessagesThatOutgrowTheUsualSizeDoNotKeepEachOtherWaiting) {
+  for (std::uint64_t session = 0; session <= 200; ++session) announce(session, Upload::kAnySize);
+  receive(0, 400 * kKiB);
+  clients_.at(0).upload->finish();
+  for (std::uint64_t session = 1; session <= 200; ++session) receive(session, 300 * kKiB);
+  for (std::uint64_t session = 1; session <= 190; ++session) receive(session, 512 * kKiB);
+  EXPECT_GE(resumed().size(), 5U);
+
+  // They have overfilled the unadmitted pool. Otherwise a small message of unknown size passes.
+  clients_.erase(clients_.find(30), clients_.end());
+  announce(201, Upload::kAnySize);
+  EXPECT_TRUE(receive(201, 200 * kKiB));
+  EXPECT_FALSE(receive(201, 256 * kKiB));
 }
 
 TEST_F(UploadMemoryTest, AMessageOfUnknownSizeReservesWhatRecentOnesHaveNeeded) {
