@@ -188,10 +188,12 @@ class ModelNode {
     for (const auto& [queue, next] : next_) {
       if (shard_of(queue) == shard) state << queue << " " << next << "\n";
     }
-    std::optional<Status> result;
-    own_->checkpoint(shard, index_[shard], state.str(), [&](Status status) { result = status; });
-    for (int i = 0; i < 1000 && !result && !dead_; ++i) own_->poll();
-    return result && result->is_ok();
+    // A backup can hold the checkpoint back until after this call has returned.
+    const auto result = std::make_shared<std::optional<Status>>();
+    own_->checkpoint(shard, index_[shard], state.str(),
+                     [result](Status status) { *result = std::move(status); });
+    for (int i = 0; i < 1000 && !*result && !dead_; ++i) own_->poll();
+    return *result && (*result)->is_ok();
   }
 
   std::uint64_t next_sequence(std::uint64_t queue) const {
