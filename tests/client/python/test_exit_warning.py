@@ -1,5 +1,6 @@
-"""The warning for a program that exits with unconfirmed messages."""
+"""A program that exits with unconfirmed messages waits for them, and then warns."""
 
+import json
 import subprocess
 import sys
 
@@ -10,6 +11,8 @@ from cluster import TIMEOUT
 PRELUDE = """
 import asyncio, contextlib, gc, multiprocessing, os, segue
 from segue._core.publishes import Publishes
+
+segue._driver._EXIT_TIMEOUT = 0.1
 
 Publishes.on_confirm = lambda *_: None
 
@@ -60,3 +63,16 @@ def test_no_warning_if_close_has_raised_an_error(errors_of):
 
 def test_no_warning_once_everything_is_confirmed(errors_of):
     assert errors_of("import segue; c = segue.connect(); c.publish('nowhere', b''); c.wait_for_confirms()") == ""
+
+
+@pytest.mark.parametrize("start", ["publish()", "multiprocessing.get_context('fork').Process(target=publish).start()"])
+def test_an_exit_waits_for_the_confirms(errors_of, cluster, start):
+    cluster.segue("queue", "declare", queue := f"exit{len(start)}")
+    assert errors_of(f"""
+import multiprocessing, segue
+def publish():
+    connection = segue.connect()
+    for _ in range(900):
+        connection.publish("{queue}", b"order")
+{start}""") == ""
+    assert json.loads(cluster.segue("queue", "show", queue, "--json"))["messages"] == 900

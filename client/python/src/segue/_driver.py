@@ -17,7 +17,6 @@ from threading import get_ident
 import zmq
 
 from ._core.protocol import Protocol, log
-from ._core.publishes import Publishes
 from ._core.rejections import Publisher
 from ._core.session import Session
 from ._core.signal import Signal
@@ -34,6 +33,8 @@ _MAX_SLEEP = 3600.0
 _TIME_SLICE = 0.001
 # Limits the wait for callbacks, because the caller may hold a lock that one of them needs.
 _EVENT_TIMEOUT = 2.0
+# How long a program that ends without close() waits for its confirms.
+_EXIT_TIMEOUT = 5.0
 
 
 def _update_pid() -> int:
@@ -55,8 +56,12 @@ def _run_callback(callback: Callable[[], object]) -> None:
             log.exception("ignoring an exception in a callback or log handler")
 
 
-def _warn_of_unconfirmed(publishes: Publishes) -> None:
-    if count := len(publishes):
+def _await_confirms(core: Protocol) -> None:
+    deadline = time.monotonic() + _EXIT_TIMEOUT
+    with contextlib.suppress(KeyboardInterrupt):
+        while len(core.publishes) and not core.error and time.monotonic() < deadline:
+            time.sleep(0.005)
+    if count := len(core.publishes):
         print(
             f"segue: warning: {count} unconfirmed message{'s' if count > 1 else ''} may be lost; call close() or use a "
             "`with` block, which wait for the confirms",
@@ -100,9 +105,7 @@ class Driver:
         #: Runs at exit, or when the driver is collected. The I/O thread keeps the driver alive, and keeps sending, even
         #: if the application drops its connection. Unlike weakref.finalize, this also runs at the exit of a
         #: multiprocessing worker, and not in a forked copy.
-        self.exit_warning = multiprocessing.util.Finalize(
-            self, _warn_of_unconfirmed, (self.core.publishes,), exitpriority=0
-        )
+        self.exit_warning = multiprocessing.util.Finalize(self, _await_confirms, (self.core,), exitpriority=0)
         self._host.start("segue-events", self._run_events)
         self._host.start_native("segue", self._run)
 
