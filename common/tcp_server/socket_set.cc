@@ -24,7 +24,7 @@ constexpr std::size_t kBytesPerPoll = 1 << 20;
 constexpr std::size_t kLastInputBytes = 64 << 10;
 // The output that the kernel takes beyond what is in flight. It would otherwise take up to 4 MiB
 // for a client that does not read, which looks like progress.
-constexpr int kMaxUnsentBytes = 512 << 10;
+constexpr int kMaxUnsentBytes = 256 << 10;
 constexpr std::chrono::seconds kCloseLinger{2};
 
 }  // namespace

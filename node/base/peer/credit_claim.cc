@@ -37,11 +37,11 @@ bool CreditClaim::has_turn() const {
 std::uint64_t CreditClaim::cap() const {
   if (session_ == nullptr || host_.unearned_cap >= host_.session_cap) return host_.session_cap;
   // A client that does not read still fills the buffers of its sockets, so that much earns little.
-  constexpr std::uint64_t kSocketBytes = 768 << 10;
+  constexpr std::uint64_t kSocketBytes = 512 << 10;
   constexpr std::uint64_t kMinCapBytes = 32 << 10;
   const std::uint64_t read = link_->recently_read(*session_);
   const std::uint64_t earned =
-      std::min(read / 2, 3 * kMinCapBytes) + (read - std::min(read, kSocketBytes));
+      std::min(read, 3 * kMinCapBytes) + 2 * (read - std::min(read, kSocketBytes));
   return std::min(host_.session_cap, std::max({kMinCapBytes, host_.unearned_cap, earned}));
 }
 

@@ -118,7 +118,7 @@ TEST_F(LinkCreditTest, ASessionEarnsItsCapByReadingAndLosesItWhileIdle) {
   grant_standing(1200 * kJob, 30 * kJob, kRouter, /*unearned_cap=*/0);
   consume(1, 1, 7);
   EXPECT_EQ(read(1), 4u);
-  for (int i = 0; i < 10; ++i) EXPECT_LE(read(1), 10u) << "this could be the socket's buffer";
+  for (int i = 0; i < 5; ++i) EXPECT_LE(read(1), 10u) << "this could be the socket's buffer";
   for (int i = 0; i < 25; ++i) read(1);
   EXPECT_EQ(read(1), 30u);
   ticks(50);
