@@ -26,6 +26,7 @@ constexpr const QueueArgument* kArguments[] = {
     &kMaxLengthBytes,
     &kMaxPriority,
     &kMessageGroups,
+    &kStrictOrder,
     &kMessageTtl,
     &kOverflow,
     &kQueueType,
@@ -159,6 +160,12 @@ bool is_stream(const v1::QueueDefinition& definition) {
 bool suits_type(const v1::QueueDefinition& definition, const QueueArgument& argument) {
   return std::ranges::count(kAlsoForStreams, &argument) > 0 ||
          is_stream(definition) == (std::ranges::count(kOnlyForStreams, &argument) > 0);
+}
+
+bool has_retry_backoff(const v1::QueueDefinition& definition) {
+  const std::string type = text_of(definition, kDelayedRetryType);
+  return number_of(definition, kRetryDelay) ||
+         (!type.empty() && type != kRetryDisabled && number_of(definition, kDelayedRetryMin) > 0);
 }
 
 std::optional<std::int64_t> delivery_limit_of(const v1::QueueDefinition& definition) {

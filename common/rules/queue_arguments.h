@@ -89,6 +89,8 @@ inline constexpr QueueArgument kDeduplicationMax =
     changeable_number("x-deduplication-max", 1, 1'000'000);
 inline constexpr QueueArgument kMessageGroups =
     changeable("x-message-groups", QueueArgument::Kind::kBoolean);
+inline constexpr QueueArgument kStrictOrder =
+    changeable("x-strict-order", QueueArgument::Kind::kBoolean);
 inline constexpr QueueArgument kKeySource =
     changeable("x-key-source", QueueArgument::Kind::kKeySource);
 inline constexpr QueueArgument kPartitions{
@@ -161,6 +163,8 @@ bool is_quorum(const v1::QueueDefinition& definition);
 bool is_stream(const v1::QueueDefinition& definition);
 /// Returns false if `argument` is only for streams and the queue is none, or the reverse.
 bool suits_type(const v1::QueueDefinition& definition, const QueueArgument& argument);
+/// Returns true if the arguments set a retry backoff, in either spelling.
+bool has_retry_backoff(const v1::QueueDefinition& definition);
 /// Returns the delivery limit that the argument sets, or else the queue's default, if it has one.
 std::optional<std::int64_t> delivery_limit_of(const v1::QueueDefinition& definition);
 

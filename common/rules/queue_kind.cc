@@ -22,7 +22,7 @@ QueueKind::Order winning_order(const v1::QueueDefinition& queue, QueueKind::Rete
   using Order = QueueKind::Order;
   if (number_of(queue, kMaxPriority)) return Order::kPriorities;
   if (retention != QueueKind::Retention::kUnsettled) return Order::kFifo;
-  const bool groups = is_set(queue, kMessageGroups);
+  const bool groups = is_set(queue, kMessageGroups) || is_set(queue, kStrictOrder);
   if (is_set(queue, kFair)) return groups ? Order::kFairGroups : Order::kFairKeys;
   if (groups) return Order::kGroups;
   return is_quorum(queue) ? Order::kQuorumPriorities : Order::kFifo;
@@ -62,18 +62,26 @@ KindDecision decide_kind(const v1::QueueDefinition& queue) {
   kind.order = winning_order(queue, kind.retention);
   kind.max_priority = static_cast<std::uint8_t>(
       kind.has_quorum_priorities() ? 1 : number_of(queue, kMaxPriority).value_or(0));
+  kind.is_strict =
+      kind.has_groups() && (value_of(queue, kStrictOrder) != nullptr ? is_set(queue, kStrictOrder)
+                                                                     : has_retry_backoff(queue));
 
   const auto exclude = [&](const QueueArgument& argument, bool is_wanted, std::string_view why) {
     decision.excluded.push_back(&argument);
     if (is_wanted && decision.clash.empty()) decision.clash = why;
   };
   if (kind.order == QueueKind::Order::kPriorities) {
-    exclude(kMessageGroups, is_set(queue, kMessageGroups),
-            "'x-message-groups' and 'x-max-priority' contradict each other: the messages of a "
-            "group are delivered in order, and priorities would change it; set only one of them");
+    for (const QueueArgument* groups : {&kMessageGroups, &kStrictOrder}) {
+      exclude(*groups, is_set(queue, *groups),
+              fmt::format("'{}' and 'x-max-priority' contradict each other: the messages of a "
+                          "group are delivered in order, and priorities would change it; set only "
+                          "one of them",
+                          groups->name));
+    }
   }
   if (kind.is_last_value()) {
-    for (const QueueArgument* other : {&kMaxPriority, &kMessageGroups, &kFair, &kPartitions}) {
+    for (const QueueArgument* other :
+         {&kMaxPriority, &kMessageGroups, &kStrictOrder, &kFair, &kPartitions}) {
       const std::int64_t neutral = other == &kPartitions ? 1 : 0;
       exclude(*other, is_set(queue, *other) || number_of(queue, *other) > neutral,
               fmt::format("'x-last-value' cannot be combined with '{}', because a last-value queue "
@@ -91,11 +99,6 @@ KindDecision decide_kind(const v1::QueueDefinition& queue) {
     exclude(kFair, is_set(queue, kFair),
             "'x-fair' and 'x-max-priority' contradict each other: both decide which message is "
             "delivered next; set only one of them");
-  }
-  if (kind.has_groups()) {
-    exclude(kRetryDelay, number_of(queue, kRetryDelay).has_value(),
-            "'x-message-groups' and 'x-retry-delay' contradict each other: later messages of a "
-            "group would overtake a message in retry backoff; set only one of them");
   }
   return decision;
 }

@@ -44,6 +44,7 @@ struct QueueKind {
   Retention retention = Retention::kUnsettled;
   std::uint8_t max_priority = 0;  // 1 for kQuorumPriorities, and 0 for an order without priorities
   QueueTraits traits = {};
+  bool is_strict = false;  // a group has one unsettled delivery at a time
 
   bool has_quorum_priorities() const { return order == Order::kQuorumPriorities; }
   bool is_fair() const { return order == Order::kFairKeys || order == Order::kFairGroups; }

@@ -210,12 +210,12 @@ void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& d
   if (!has(kDeadLetterExchange)) drop(kDeadLetterRoutingKey);
   if (queue.had_exclusive_consumer()) drop(kPartitions);
   if (traits_of(queue).keeps_strict_order) {
-    for (const QueueArgument* reordering :
-         {&kFair, &kMessageGroups, &kRetryDelay, &kDelayedRetryType, &kConsumerTimeout})
+    for (const QueueArgument* reordering : {&kFair, &kMessageGroups, &kStrictOrder, &kRetryDelay,
+                                            &kDelayedRetryType, &kConsumerTimeout})
       drop(*reordering);
   }
-  // Groups exclude a backoff, but a policy must not displace the queue's own argument.
-  if (number_of(queue, kRetryDelay)) drop(kMessageGroups);
+  // The queue's own backoff asks for strict order, which a policy must not switch off.
+  if (has_retry_backoff(queue) && !is_set(definition, kStrictOrder)) drop(kStrictOrder);
   const KindDecision decision = decide_kind(definition);
   for (const QueueArgument* argument : decision.excluded) drop(*argument);
   // Other keys would make the stored messages replace each other.
@@ -294,6 +294,10 @@ v1::QueueDefinition with_policies(const v1::QueueDefinition& queue,
     arguments[name] = *setting.value;
   }
   remove_ineffective(queue, definition);
+  // A policy's backoff alone must not stall the consumers that acknowledge in batches.
+  if (!has_retry_backoff(queue) && value_of(definition, kStrictOrder) == nullptr &&
+      decide_kind(definition).kind.is_strict)
+    arguments[std::string(kStrictOrder.name)].set_bool_value(false);
   const std::int64_t most = std::max(partition_cap(matches).count, partition_count(queue));
   if (number_of(definition, kPartitions) > most)
     arguments[std::string(kPartitions.name)].set_int_value(most);

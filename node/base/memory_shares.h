@@ -50,6 +50,8 @@ struct MemoryShares {
   std::uint64_t unblock_watermark() const { return messages() / 100 * 66; }
   /// All deduplication windows. Each kind of producer state has an allowance of the same size.
   std::uint64_t id_bytes() const { return messages() / 4; }
+  /// The tracking of messages that wait for their message groups, beyond a minimum for each queue.
+  std::uint64_t group_bytes() const { return messages() / 5; }
   /// The committed log entries that are kept for lagging replicas.
   std::uint64_t retained_log_bytes() const { return messages() / 8; }
 

@@ -395,6 +395,38 @@ LaneMessages::Next LaneMessages::next(std::uint32_t max_count, std::int64_t now_
   return next;
 }
 
+void LaneMessages::select_by_sequence(bool on) {
+  by_sequence_ = on;
+  if (on) restore_positions({1, cursor_.value});
+  if (!on && sets_.allocated()) sets_.edit().unkeyed = {};
+}
+
+void LaneMessages::forget_backoff_keys() {
+  if (!sets_.allocated()) return;
+  Sets& sets = sets_.edit();
+  sets.unkeyed = {};
+  for (const auto& [first, span] : sets.backoff.spans()) sets.unkeyed.add({first, span.last});
+}
+
+std::optional<NumberRange> LaneMessages::first_unkeyed() const {
+  const RangeSet& unkeyed = sets_->unkeyed;
+  if (unkeyed.empty() || unkeyed.front().first >= cursor_.value) return std::nullopt;
+  return NumberRange{unkeyed.front().first, std::min(unkeyed.front().last, cursor_.value - 1)};
+}
+
+LaneMessages::Next LaneMessages::next_unkeyed(std::uint32_t max_count) {
+  const std::optional<NumberRange> range = first_unkeyed();
+  if (!range) return {};
+  const std::optional<MessageRun> run = window_.find_in_memory(*range);
+  if (!run) return {Wait::kDisk, {}};
+  return {Wait::kNothing, run->part(0, std::min(run->count, max_count))};
+}
+
+bool LaneMessages::is_in_backoff(Sequence sequence) const {
+  NumberRange range;
+  return sets_->backoff.find_from(sequence.value, &range) && range.first <= sequence.value;
+}
+
 NumberRange LaneMessages::advance_back() {
   const NumberRange range = sets_.edit().back.pop();
   sets_.edit().requeued.add(range);
@@ -605,7 +637,9 @@ std::vector<NumberRange> LaneMessages::end_backoff(std::int64_t now_ms, std::siz
     if (range.last < cursor_.value) continue;
     // After a restart, the delivery cursor may not have reached these messages yet. They will be
     // delivered when it does, so they only need to be counted as ready.
-    on_requeued({std::max(range.first, cursor_.value), range.last});
+    const NumberRange ahead{std::max(range.first, cursor_.value), range.last};
+    on_requeued(ahead);
+    end_unkeyed(ahead);
   }
   return ended;
 }
@@ -619,6 +653,7 @@ LaneMessages::Purged LaneMessages::take_all() {
   if (sets_.allocated()) {
     taken.ready = std::exchange(sets_.edit().requeued, {});
     taken.backoff = std::exchange(sets_.edit().backoff, {});
+    sets_.edit().unkeyed = {};
   }
   if (ready_ > 0 && cursor_ < window_.end()) {
     taken.ready.add({cursor_.value, window_.end().value - 1});
@@ -830,6 +865,8 @@ std::vector<NumberRange> LaneMessages::find_waiting(NumberRange range,
 
 std::optional<LaneMessages::LoadPlan> LaneMessages::plan_load(std::uint64_t window) const {
   if (window_.loading()) return std::nullopt;
+  if (const auto first = first_unkeyed(); first && !window_.find_in_memory(*first))
+    return plan_requeued_load(sets_->unkeyed, *first);
   if (!sets_->requeued.empty()) {
     NumberRange first = sets_->requeued.front();
     if (by_sequence_) {
@@ -880,6 +917,10 @@ std::vector<NumberRange> LaneMessages::finish_load(const LoadPlan& plan,
       remove_passed(range);
       on_lost(range.count());
     }
+    // A message that is missing here is either settled, or found to be lost after its backoff.
+    std::vector<NumberRange> missing;
+    finish_requeued_load(sets_->unkeyed, plan, loaded, missing);
+    for (const NumberRange& range : missing) end_unkeyed(range);
   } else if (window_.has_gap() && plan.from == window_.gap_begin()) {
     lost = finish_gap_load(plan, loaded);
   }

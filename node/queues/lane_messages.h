@@ -203,10 +203,15 @@ class LaneMessages {
   Next next(std::uint32_t max_count, std::int64_t now_ms);
   /// Switches delivery by message group on or off. While it is on, next() ignores requeued and
   /// skipped messages. The caller fetches them with next_at() when their group can be delivered.
-  void select_by_sequence(bool on) {
-    by_sequence_ = on;
-    if (on) restore_positions({1, cursor_.value});
-  }
+  void select_by_sequence(bool on);
+  /// Notes that the keys of all messages in retry backoff must be read again, because neither the
+  /// log nor a checkpoint has them.
+  void forget_backoff_keys();
+  /// Returns the first such messages that the cursor has passed, kDisk, or else kEmpty. Their
+  /// backoff may have ended since.
+  Next next_unkeyed(std::uint32_t max_count);
+  void end_unkeyed(NumberRange range) { sets_.edit().unkeyed.remove(range); }
+  bool is_in_backoff(Sequence sequence) const;
   const RangeSet& requeued() const { return sets_->requeued; }
   /// Returns consecutive requeued or skipped messages starting at `sequence`, or kEmpty if that
   /// message is no longer ready.
@@ -316,6 +321,7 @@ class LaneMessages {
     RangeSet removing;  // undelivered messages whose removal is waiting to commit
     RangeSet dying;
     RangeSet replaced;
+    RangeSet unkeyed;  // see forget_backoff_keys()
     DeadLetters dead;
     RetrySchedule backoff;
     DeferredMessages deferred;
@@ -325,7 +331,8 @@ class LaneMessages {
 
     bool empty() const {
       return requeued.empty() && back.empty() && removing.empty() && dying.empty() &&
-             dead.empty() && backoff.empty() && deferred.empty() && replaced.empty();
+             dead.empty() && backoff.empty() && deferred.empty() && replaced.empty() &&
+             unkeyed.empty();
     }
   };
 
@@ -349,6 +356,8 @@ class LaneMessages {
   void remove_passed(NumberRange range);
   /// Returns the first range of ready messages in delivery order, including messages on disk.
   std::optional<NumberRange> find_head(const storage::MessageStore& disk);
+  /// Returns the first range of unkeyed messages before the cursor.
+  std::optional<NumberRange> first_unkeyed() const;
   Next next_requeued(NumberRange range, std::uint32_t max_count, std::int64_t now_ms) const;
   Next next_undelivered(std::uint32_t max_count, std::int64_t now_ms);
   Next check_expiry(MessageRun run, std::int64_t now_ms) const;

@@ -26,9 +26,10 @@ bool any_lane(const Queue& queue, bool fair, bool (*has)(const Lane&)) {
 }
 
 /// Returns true if the lane's messages must come before the newer ones in other lanes. With groups,
-/// unacknowledged messages count too, because another consumer must not get their keys.
+/// those that are unacknowledged or in backoff count too, because their keys must wait.
 bool blocks_other_lanes(const Lane& lane) {
-  return lane.messages.has_deliverable() || (lane.groups && lane.messages.unacked() > 0);
+  return lane.messages.has_deliverable() ||
+         (lane.groups && lane.messages.unacked() + lane.messages.in_backoff() > 0);
 }
 
 bool is_in_use(const Lane& lane) {

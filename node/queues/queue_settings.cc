@@ -44,8 +44,7 @@ RetryBackoff retry_backoff_of(const v1::QueueDefinition& definition) {
   retry.min_ms = number_of(definition, kRetryDelay).value_or(0);
   retry.max_ms = number_of(definition, kRetryDelayMax).value_or(kMaxExpirationMs);
   retry.factor = number_of(definition, kRetryFactor).value_or(1);
-  const std::string retry_type = text_of(definition, kDelayedRetryType);
-  if (!retry.any() && !retry_type.empty() && retry_type != kRetryDisabled) {
+  if (!retry.any() && has_retry_backoff(definition)) {
     retry.linear = true;
     retry.min_ms = number_of(definition, kDelayedRetryMin).value_or(0);
     retry.max_ms = number_of(definition, kDelayedRetryMax).value_or(retry.min_ms);

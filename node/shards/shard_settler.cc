@@ -254,12 +254,9 @@ void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backo
                            bool requested) {
   const auto requeue_part = [&](NumberRange part) { requeue(lane, part, backoff_ms, requested); };
   if (lane.last_values && split_at_replaced(lane, sequences, requeue_part)) return;
-  // Queues with message groups use no retry backoff, because later messages of a group would
-  // overtake the requeued ones.
-  if (lane.groups) backoff_ms = 0;
   const auto& limit = lane.queue_settings().delivery_limit;
   const RetryBackoff& retry = *lane.queue_settings().retry;
-  const bool backs_off = backoff_ms == 0 && retry.any() && !lane.groups;
+  const bool backs_off = backoff_ms == 0 && retry.any();
   // Messages at the back let newer ones pass, so nothing else would limit their ranges.
   const bool at_back = requested && lane.queue_settings().requeues_at_back &&
                        lane.messages.ranges_at_back() < context_.memory.shares().max_ranges();
@@ -296,6 +293,7 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
     until_ms = round_up(context_.clock.wall_ms + backoff_ms);
     lane.messages.schedule_retry(sequences, until_ms);
     context_.queues.note_backoff(lane);
+    if (lane.groups) lane.groups->on_backoff(sequences);
   } else {
     if (at_back) {
       lane.messages.make_ready_at_back(sequences);

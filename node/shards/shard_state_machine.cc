@@ -405,15 +405,19 @@ void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, Queu
 }
 
 void ShardStateMachine::define_groups(Lane& lane) {
-  const bool wanted = lane.queue_settings().kind.has_groups();
-  lane.messages.select_by_sequence(wanted);
-  if (!wanted) lane.groups.reset();
-  if (!wanted || lane.groups) return;
-  lane.groups = std::make_unique<MessageGroups>(
-      context_.memory, context_.queues.kept_keys(), lane.parent->messages.id(),
-      is_fair_lane(lane.messages.id()) ? MessageGroups::kFairWindow : MessageGroups::kWindow);
-  for (const auto& [first, last] : lane.messages.requeued().ranges())
-    lane.groups->on_requeued({first, last});
+  const QueueKind kind = lane.queue_settings().kind;
+  lane.messages.select_by_sequence(kind.has_groups());
+  if (!kind.has_groups()) return lane.groups.reset();
+  if (!lane.groups) {
+    lane.groups = std::make_unique<MessageGroups>(
+        context_.memory, context_.queues.kept_keys(), lane.parent->messages.id(),
+        is_fair_lane(lane.messages.id()) ? MessageGroups::kMinFairWindow
+                                         : MessageGroups::kMinWindow);
+    for (const auto& [first, last] : lane.messages.requeued().ranges())
+      lane.groups->on_requeued({first, last});
+    lane.messages.forget_backoff_keys();
+  }
+  lane.groups->set_strict(kind.is_strict);
 }
 
 DedupeWindow& ShardStateMachine::make_dedupe(Queue& queue) {

@@ -13,7 +13,8 @@ import {badge, button, flags, header, loaded, queueLink} from './widgets.js';
 export const POLICY_KEYS = [
   'message-ttl', 'expires', 'max-length', 'max-length-bytes', 'overflow', 'dead-letter-exchange',
   'dead-letter-routing-key', 'dead-letter-strategy', 'delivery-limit', 'consumer-timeout',
-  'retry-delay', 'retry-delay-max', 'retry-factor', 'key-source', 'message-groups', 'fair',
+  'retry-delay', 'retry-delay-max', 'retry-factor', 'key-source', 'message-groups',
+  'strict-order', 'fair',
   'max-delivery-rate', 'max-age', 'partitions',
 ];
 const ARGUMENTS = [

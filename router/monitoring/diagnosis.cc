@@ -127,6 +127,12 @@ v1::Diagnosis diagnose_backlog(const v1::QueueDescription& queue) {
   }
   if (queue.head_age_ms() < kBacklogAgeMs)
     return cause(v1::Diagnosis::CAUSE_NONE, "Consumers keep up with the arrivals.");
+  if (queue.groups_in_backoff() > queue.groups()) {
+    return cause(v1::Diagnosis::CAUSE_BUSY_GROUPS,
+                 fmt::format("A failed message is in retry backoff for {}, whose later messages "
+                             "wait for it.",
+                             counted(queue.groups_in_backoff(), "key")));
+  }
   if (traffic.ack_rate() + traffic.reject_rate() > 0 || queue.unacked() == 0)
     return trend(queue, queue.ready());
   if (queue.groups() > 0 && queue.consumer_capacity() > 0.5) {
@@ -148,16 +154,7 @@ v1::Diagnosis diagnose_memory_wait(const v1::ConsumerDescription& waiter) {
                    holders_sentence(waiter.memory_holders()));
 }
 
-}  // namespace
-
-void add_holder(const v1::ConsumerDescription& consumer, v1::ConsumerDescription& holder) {
-  const auto rank = [](const v1::ConsumerDescription& one) {
-    return std::tuple(one.waits_for_memory(), one.memory_holders_size(), one.held_ms());
-  };
-  if (rank(consumer) > rank(holder)) holder = consumer;
-}
-
-v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder) {
+v1::Diagnosis find_cause(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder) {
   const v1::Traffic& traffic = queue.traffic();
   if (!queue.available())
     return cause(v1::Diagnosis::CAUSE_UNAVAILABLE, "A node that stores the queue does not answer.");
@@ -190,8 +187,12 @@ v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDesc
         holder.has_session() ? "The consumer " + client_text(holder.session()) : "A consumer";
     return cause(
         v1::Diagnosis::CAUSE_STALLED_CONSUMER,
-        fmt::format("{} has held {} for {} without acknowledging any.", name,
-                    counted(holder.unacked(), "message"), human_duration(holder.held_ms())));
+        fmt::format("{} has held {} for {} without acknowledging any.{}", name,
+                    counted(holder.unacked(), "message"), human_duration(holder.held_ms()),
+                    queue.strict_order() && queue.ready() > 0
+                        ? " With strict order, a key's next message follows only after an "
+                          "acknowledgement, so the consumer must not wait for a full batch."
+                        : ""));
   }
   if (queue.has_stream()) {
     const std::uint64_t lag = queue.stream().max_lag();
@@ -207,6 +208,29 @@ v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDesc
       static_cast<double>(queue.unacked()) > kHeldBacklogSeconds * traffic.ack_rate())
     return trend(queue, queue.unacked());
   return cause(v1::Diagnosis::CAUSE_NONE, "No messages are waiting.");
+}
+
+}  // namespace
+
+void add_holder(const v1::ConsumerDescription& consumer, v1::ConsumerDescription& holder) {
+  const auto rank = [](const v1::ConsumerDescription& one) {
+    return std::tuple(one.waits_for_memory(), one.memory_holders_size(), one.held_ms());
+  };
+  if (rank(consumer) > rank(holder)) holder = consumer;
+}
+
+v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder) {
+  v1::Diagnosis diagnosis = find_cause(queue, holder);
+  if (!queue.has_crowded_key()) return diagnosis;
+  const v1::CrowdedKey& crowded = queue.crowded_key();
+  diagnosis.mutable_text()->append(
+      " So many messages wait for their keys that the queue looks no further, and other keys wait "
+      "too.");
+  if (crowded.messages() > 0) {
+    diagnosis.mutable_text()->append(fmt::format(" The key '{}' has {}.", printable(crowded.key()),
+                                                 counted(crowded.messages(), "waiting message")));
+  }
+  return diagnosis;
 }
 
 std::optional<int> attention_rank(const v1::QueueDescription& queue, v1::Diagnosis::Cause cause) {

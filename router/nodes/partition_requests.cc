@@ -52,6 +52,8 @@ void add_description(const v1::QueueDescription& part, v1::QueueDescription& sum
   add_numbers(part.traffic(), *sum.mutable_traffic());
   sum.mutable_busiest_keys()->MergeFrom(part.busiest_keys());
   sum.mutable_resize_blockers()->MergeFrom(part.resize_blockers());
+  if (part.has_crowded_key() && part.crowded_key().messages() >= sum.crowded_key().messages())
+    *sum.mutable_crowded_key() = part.crowded_key();
   sum.set_consumer_capacity(capacity);
   sum.set_head_age_ms(age_ms);
   sum.set_dedupe_shortfall_ms(shortfall_ms);

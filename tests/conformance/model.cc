@@ -269,6 +269,7 @@ std::optional<Outcome> Model::perform(const Get& op) {
   Outcome outcome;
   const auto next =
       std::find_if(queue.ready.begin(), queue.ready.end(), [&](const ModelMessage& message) {
+        if (is_blocked(queue, message)) return false;
         const Handle* holder = holder_of(queue, message);
         return holder == nullptr || (!holder->consumer && holder->session == op.session);
       });

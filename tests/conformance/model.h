@@ -139,6 +139,7 @@ class Model {
   /// Returns an unsettled delivery from the message's group, or null if there is none.
   const Handle* holder_of(const ModelQueue& queue, const ModelMessage& message) const;
   /// Returns the consumer that should receive `message`, or null if the message must wait.
+  bool is_blocked(const ModelQueue& queue, const ModelMessage& message) const;
   ModelConsumer* consumer_for(ModelQueue& queue, const ModelMessage& message);
   Handle& hold(ModelQueue& queue, ModelMessage message, int session);
   void dead_letter(ModelQueue& queue, ModelMessage message, const char* reason);

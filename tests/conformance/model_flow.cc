@@ -72,7 +72,18 @@ const Model::Handle* Model::holder_of(const ModelQueue& queue, const ModelMessag
   return nullptr;
 }
 
+// Returns true if a backoff or strict order keeps the message's group waiting (semantics rule 24).
+bool Model::is_blocked(const ModelQueue& queue, const ModelMessage& message) const {
+  if (!queue.has_groups() || message.seen.group.empty()) return false;
+  const bool is_strict = queue.declared.arguments.contains("x-retry-delay");
+  return (is_strict && holder_of(queue, message) != nullptr) ||
+         std::ranges::any_of(queue.backing_off, [&](const ModelMessage& other) {
+           return other.seen.group == message.seen.group;
+         });
+}
+
 ModelConsumer* Model::consumer_for(ModelQueue& queue, const ModelMessage& message) {
+  if (is_blocked(queue, message)) return nullptr;
   const Handle* holder = holder_of(queue, message);
   if (holder == nullptr) return next_consumer(queue);
   ModelConsumer* consumer = consumer_of(*holder);
@@ -190,7 +201,7 @@ void Model::requeue(Handle& handle, bool counts, int delay) {
     return dead_letter(queue, std::move(message), "delivery_limit");
   }
   if (bug_ == InjectedBug::kRequeuedGoLast) message.position = queue.next_position++;
-  const bool backs_off = counts && !queue.has_groups() && bug_ != InjectedBug::kRetriesSkipBackoff;
+  const bool backs_off = counts && bug_ != InjectedBug::kRetriesSkipBackoff;
   const std::int64_t backoff_ms = delay > 0 ? delay : queue.back_off(*message.seen.delivery_count);
   if (!backs_off || backoff_ms == 0) return queue.put(std::move(message));
   message.due = backoff_ms < kInfiniteDelayMs;

@@ -63,7 +63,7 @@ bool valid_queue_arguments(const Table& queue_arguments) {
   const auto groups = queue_arguments.find("x-message-groups");
   const bool has_groups = groups != queue_arguments.end() && groups->second == Value(true);
   const bool backs_off = queue_arguments.contains("x-retry-delay");
-  if (has_groups && (backs_off || queue_arguments.contains("x-max-priority"))) return false;
+  if (has_groups && queue_arguments.contains("x-max-priority")) return false;
   if (!backs_off && (queue_arguments.contains("x-retry-delay-max") ||
                      queue_arguments.contains("x-retry-factor"))) {
     return false;

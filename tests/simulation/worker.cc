@@ -79,7 +79,7 @@ void Worker::settle() {
   frame.mutable_settle()->set_consumer(subscription_);
   v1::SettledTags* range = nullptr;
   for (const auto& [tag, message] : std::exchange(held_, {})) {
-    const v1::Outcome outcome = pool_.is_poison(message) ? v1::OUTCOME_REQUEUE : v1::OUTCOME_ACK;
+    const v1::Outcome outcome = pool_.fails(message) ? v1::OUTCOME_REQUEUE : v1::OUTCOME_ACK;
     if (range == nullptr || range->outcome() != outcome || range->tags().last() + 1 != tag) {
       range = frame.mutable_settle()->add_settled();
       range->mutable_tags()->set_first(tag);

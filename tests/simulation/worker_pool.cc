@@ -54,7 +54,8 @@ void WorkerPool::start(const QueuePlan& queue) {
 void WorkerPool::resize() {
   const std::uint32_t previous = partitions_;
   while (partitions_ == previous) partitions_ = 1u << world_.below(4);
-  world_.trace(name_, fmt::format("partitions={} groups={} fair={}", partitions_, groups_, fair_));
+  world_.trace(name_, fmt::format("partitions={} groups={} strict={} fair={}", partitions_, groups_,
+                                  strict_, fair_));
   v1::Request request;
   v1::QueueDeclare& declare = *request.mutable_queue_declare();
   declare.set_name(name_);
@@ -63,6 +64,7 @@ void WorkerPool::resize() {
   auto& arguments = *declare.mutable_arguments();
   arguments["x-key-source"].set_string_value("correlation-id");
   arguments["x-message-groups"].set_bool_value(groups_);
+  if (strict_) arguments["x-retry-delay"].set_int_value(300);
   arguments["x-fair"].set_bool_value(fair_);
   arguments["x-partitions"].set_int_value(partitions_);
   simulation_.admin().ask(request);
@@ -74,6 +76,7 @@ void WorkerPool::on_delivered(const Worker& worker, Ledger::MessageId id) {
   world_.trace(worker.id(), fmt::format("holds #{} of key {}", id, key_of(id)));
   // A router that is cut off or dead loses its consumers' groups.
   if (groups_ && !world_.happened("router_disturbed")) check_group(worker, id);
+  if (strict_) check_strict_order(id);
   check_older_partitions(id);
   Job& job = jobs_[id];
   if (!job.max_set) {
@@ -101,6 +104,23 @@ void WorkerPool::check_group(const Worker& worker, Ledger::MessageId id) {
     const Job& job = jobs_[earlier];
     if (!job.acknowledged && !job.workers.contains(worker.id()))
       overtaken_.emplace_back(earlier, id);
+  }
+}
+
+void WorkerPool::check_strict_order(Ledger::MessageId id) {
+  // A worker that has lost its session may still run the job, but no later one may pass it.
+  for (Ledger::MessageId earlier = 0; earlier < id; ++earlier) {
+    if (ledger_.messages()[earlier].stream == ledger_.messages()[id].stream &&
+        !jobs_[earlier].acknowledged)
+      overtaken_.emplace_back(earlier, id);
+  }
+  if (world_.happened("router_disturbed")) return;
+  for (const Worker& worker : workers_) {
+    for (const auto& [tag, held] : worker.held()) {
+      if (key_of(held) != key_of(id) || jobs_[held].acknowledged) continue;
+      world_.fail(fmt::format("two deliveries of a key: #{} arrived while {} held #{}", id,
+                              worker.id(), held));
+    }
   }
 }
 

@@ -36,7 +36,10 @@ class WorkerPool {
   // ---- For the workers
 
   const QueuePlan& queue() const { return *queue_; }
-  bool is_poison(Ledger::MessageId id) const { return id == poison_ && !released_; }
+  /// Decides whether this attempt at a job fails. With strict order, any job may fail now and then.
+  bool fails(Ledger::MessageId id) {
+    return !released_ && (id == poison_ || (strict_ && world_.one_in(8)));
+  }
   void on_delivered(const Worker& worker, Ledger::MessageId id);
   void on_acknowledged(Ledger::MessageId id) { jobs_[id].acknowledged = true; }
 
@@ -51,6 +54,7 @@ class WorkerPool {
   };
 
   void check_group(const Worker& worker, Ledger::MessageId id);
+  void check_strict_order(Ledger::MessageId id);
   void check_older_partitions(Ledger::MessageId id);
   /// Checks that the prompt worker receives every message that no other worker blocks.
   void check_other_keys_flow();
@@ -78,6 +82,7 @@ class WorkerPool {
   const std::string name_;
   const QueuePlan* queue_ = nullptr;
   const bool groups_ = world_.one_in(2);
+  const bool strict_ = groups_ && world_.one_in(2);
   const bool fair_ = world_.one_in(2);
   const bool has_poison_ = world_.one_in(2);
   std::uint32_t partitions_ = 0;  // as last requested

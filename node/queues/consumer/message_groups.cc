@@ -15,13 +15,23 @@ constexpr std::uint64_t kBytesPerTrackedMessage = 160;
 }  // namespace
 
 MessageGroups::~MessageGroups() {
-  memory_.remove(tracked_.size() * kBytesPerTrackedMessage);
+  memory_.remove_grouped(tracked_.size() * kBytesPerTrackedMessage);
+}
+
+void MessageGroups::set_strict(bool is_strict) {
+  if (std::exchange(is_strict_, is_strict) == is_strict) return;
+  // Each group has a tracked message, so list() deletes none.
+  for (auto& [key, group] : groups_) list(group);
 }
 
 MessageGroups::Claim MessageGroups::claim(Key key) const {
   const auto found = groups_.find(key);
-  if (key == kNoGroup || found == groups_.end()) return {false, kept_.owner(queue_, key)};
-  return {!found->second.deferred.empty(), found->second.owner};
+  if (key == kNoGroup || found == groups_.end()) {
+    Consumer* const keeper = kept_.owner(queue_, key);
+    return {is_strict_ && keeper != nullptr && key != kNoGroup, keeper};
+  }
+  const Group& group = found->second;
+  return {!group.deferred.empty() || is_blocked(group), group.owner};
 }
 
 MessageGroups::Group& MessageGroups::group_of(Key key) {
@@ -30,21 +40,60 @@ MessageGroups::Group& MessageGroups::group_of(Key key) {
   return group;
 }
 
-void MessageGroups::add(std::uint64_t sequence, Group& group, bool unacked) {
-  tracked_.emplace_hint(tracked_.end(), sequence, Tracked{&group, unacked});
-  memory_.add(kBytesPerTrackedMessage);
+void MessageGroups::add(std::uint64_t sequence, Group& group, State state) {
+  enter(tracked_.emplace_hint(tracked_.end(), sequence, Tracked{&group, state}), state);
+  memory_.add_grouped(kBytesPerTrackedMessage);
 }
 
-MessageGroups::TrackedMap::iterator MessageGroups::remove(TrackedMap::iterator at) {
-  memory_.remove(kBytesPerTrackedMessage);
-  return tracked_.erase(at);
+void MessageGroups::enter(TrackedMap::iterator at, State state) {
+  Group& group = *at->second.group;
+  at->second.state = state;
+  if (state == State::kUnacked) {
+    if (group.unacked++ == 0) ++owned_;
+    return;
+  }
+  ++waiting_;
+  if (state == State::kDeferred) {
+    group.deferred.insert(group.deferred.end(), at->first);
+  } else if (group.in_backoff++ == 0) {
+    ++in_backoff_;
+  }
+}
+
+void MessageGroups::leave(TrackedMap::iterator at) {
+  Group& group = *at->second.group;
+  if (at->second.state == State::kUnacked) {
+    if (--group.unacked > 0) return;
+    group.owner = kept_.owner(queue_, group.key);
+    --owned_;
+    return;
+  }
+  if (--waiting_ == 0) window_ = 0;
+  if (at->second.state == State::kDeferred) {
+    ++drained_;
+    group.deferred.erase(at->first);
+  } else if (--group.in_backoff == 0) {
+    --in_backoff_;
+  }
+}
+
+bool MessageGroups::widen(TimePoint now) {
+  constexpr Duration kInterval = std::chrono::milliseconds(50);
+  constexpr std::size_t kFastMessages = 1000;  // in each interval
+  if (now < widened_at_ + kInterval || is_full()) return false;
+  const auto intervals =
+      static_cast<std::size_t>((now - std::exchange(widened_at_, now)) / kInterval);
+  if (std::exchange(drained_, 0) / intervals < kFastMessages) {
+    window_ = 4 * waiting_;
+  } else {
+    window_ -= std::min(window_ / 2, kFastMessages);
+  }
+  return !has_enough();
 }
 
 void MessageGroups::defer(Key key, Sequence sequence) {
   Group& group = group_of(key);
-  add(sequence.value, group, false);
-  group.deferred.insert(group.deferred.end(), sequence.value);
-  ++deferred_;
+  add(sequence.value, group, State::kDeferred);
   if (group.listed_at == 0) list(group);
 }
 
@@ -56,24 +105,15 @@ void MessageGroups::deliver(Consumer& consumer, Key key, Sequence sequence) {
   Group& group = group_of(key);
   const auto tracked = tracked_.find(sequence.value);
   if (tracked == tracked_.end()) {
-    add(sequence.value, group, true);
+    add(sequence.value, group, State::kUnacked);
   } else {
-    SEGUE_CHECK(tracked->second.group == &group && !tracked->second.unacked);
-    tracked->second.unacked = true;
-    group.deferred.erase(sequence.value);
-    --deferred_;
+    SEGUE_CHECK(tracked->second.group == &group && tracked->second.state == State::kDeferred);
+    leave(tracked);
+    enter(tracked, State::kUnacked);
   }
   SEGUE_CHECK(group.owner == nullptr || group.owner == &consumer);
-  if (group.unacked == 0) ++owned_;
   group.owner = &consumer;
-  ++group.unacked;
   if (group.listed_at != 0) list(group);
-}
-
-void MessageGroups::end_delivery(Group& group) {
-  if (--group.unacked > 0) return;
-  group.owner = kept_.owner(queue_, group.key);
-  --owned_;
 }
 
 bool MessageGroups::on_removed(NumberRange sequences) {
@@ -81,17 +121,35 @@ bool MessageGroups::on_removed(NumberRange sequences) {
   auto at = tracked_.lower_bound(sequences.first);
   while (at != tracked_.end() && at->first <= sequences.last) {
     Group& group = *at->second.group;
-    if (at->second.unacked) {
-      end_delivery(group);
-    } else {
-      group.deferred.erase(at->first);
-      --deferred_;
-    }
-    at = remove(at);
+    leave(at);
+    at = tracked_.erase(at);
+    memory_.remove_grouped(kBytesPerTrackedMessage);
     list(group);
     changed = true;
   }
   return changed;
+}
+
+void MessageGroups::on_backoff(NumberRange sequences) {
+  for (auto at = tracked_.lower_bound(sequences.first);
+       at != tracked_.end() && at->first <= sequences.last; ++at) {
+    leave(at);
+    enter(at, State::kInBackoff);
+    list(*at->second.group);
+  }
+}
+
+void MessageGroups::learn(Key key, Sequence sequence, bool is_in_backoff) {
+  if (tracked_.contains(sequence.value)) return;
+  const NumberRange one{sequence.value, sequence.value};
+  if (key == kNoGroup) {
+    if (!is_in_backoff) on_requeued(one);
+    return;
+  }
+  ungrouped_.remove(one);
+  Group& group = group_of(key);
+  add(sequence.value, group, is_in_backoff ? State::kInBackoff : State::kDeferred);
+  list(group);
 }
 
 void MessageGroups::on_requeued(NumberRange sequences) {
@@ -100,13 +158,9 @@ void MessageGroups::on_requeued(NumberRange sequences) {
   for (; at != tracked_.end() && at->first <= sequences.last; ++at) {
     if (at->first > next) ungrouped_.add({next, at->first - 1});
     next = at->first + 1;
-    if (!at->second.unacked) continue;
-    Group& group = *at->second.group;
-    at->second.unacked = false;
-    group.deferred.insert(at->first);
-    ++deferred_;
-    end_delivery(group);
-    list(group);
+    leave(at);
+    enter(at, State::kDeferred);
+    list(*at->second.group);
   }
   if (next <= sequences.last) ungrouped_.add({next, sequences.last});
 }
@@ -139,9 +193,10 @@ std::uint32_t MessageGroups::run_length(Sequence first, std::uint32_t max_count)
   auto at = tracked_.find(first.value);
   if (at == tracked_.end()) return 0;
   const Group* const group = at->second.group;
+  if (is_strict_) max_count = std::min(max_count, 1U);
   std::uint32_t count = 0;
   while (count < max_count && at != tracked_.end() && at->first == first.value + count &&
-         at->second.group == group && !at->second.unacked) {
+         at->second.group == group && at->second.state == State::kDeferred) {
     ++count;
     ++at;
   }
@@ -153,12 +208,25 @@ MessageGroups::Key MessageGroups::key_at(Sequence sequence) const {
   return tracked == tracked_.end() ? kNoGroup : tracked->second.group->key;
 }
 
+std::size_t MessageGroups::deferred_in(Key key) const {
+  const auto found = groups_.find(key);
+  return found == groups_.end() ? 0 : found->second.deferred.size();
+}
+
+void MessageGroups::note_crowding(Key key, std::string_view text) {
+  constexpr std::size_t kMaxTextBytes = 100;
+  if (deferred_in(key) <= deferred_in(crowded_key_)) return;
+  crowded_key_ = key;
+  crowded_text_ = text.substr(0, kMaxTextBytes);
+}
+
 void MessageGroups::list(Group& group) {
   unlist(group);
   if (group.deferred.empty()) {
-    if (group.unacked == 0) groups_.erase(Key{group.key});
+    if (group.unacked == 0 && group.in_backoff == 0) groups_.erase(Key{group.key});
     return;
   }
+  if (is_blocked(group)) return;
   group.listed_at = *group.deferred.begin();
   group.listed_for = group.owner;
   ready_[group.owner][group.listed_at] = &group;
@@ -190,6 +258,7 @@ std::vector<Consumer*> MessageGroups::take_runnable() {
 
 void MessageGroups::move_to(v1::MovedGroups& moved) {
   for (const auto& [sequence, tracked] : tracked_) {
+    if (tracked.state == State::kInBackoff) continue;
     moved.add_sequences(sequence);
     moved.add_keys(tracked.group->key);
   }
@@ -215,7 +284,9 @@ void MessageGroups::restore_unacked(Consumer& consumer, NumberRange sequences) {
   for (auto at = tracked_.lower_bound(sequences.first);
        at != tracked_.end() && at->first <= sequences.last; ++at) {
     const Group& group = *at->second.group;
-    if (at->second.unacked || (group.owner != nullptr && group.owner != &consumer)) continue;
+    if (at->second.state != State::kDeferred ||
+        (group.owner != nullptr && group.owner != &consumer))
+      continue;
     deliver(consumer, group.key, Sequence{at->first});
   }
 }

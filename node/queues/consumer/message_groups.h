@@ -1,13 +1,17 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
 #include <set>
+#include <string>
+#include <string_view>
 #include <unordered_map>
 #include <utility>
 #include <vector>
 
+#include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/base/range_set.h"
 #include "common/messages/message_batch.h"
@@ -25,46 +29,67 @@ class Consumer;
 /// A group without such messages belongs to the consumer that KeptKeys names, if any.
 ///
 /// Delivery skips a message whose group is busy, so that other groups can proceed. Skipped and
-/// requeued messages are called "deferred". Only deferred and unacknowledged messages are tracked,
-/// so the cost does not grow with the queue's length. Reactor thread only.
+/// requeued messages are called "deferred". A group is blocked while one of its messages is in
+/// retry backoff, and with strict order also while it has an owner. Only these messages and the
+/// unacknowledged ones are tracked. Reactor thread only.
 class MessageGroups {
  public:
   /// The result of KeySource::hash(), which is 0 for no group. Groups whose hashes collide act as
   /// one group, which still preserves their order.
   using Key = std::uint64_t;
   static constexpr Key kNoGroup = 0;
-  /// Bounds how far delivery looks past blocked groups. Once this many skipped or requeued messages
-  /// are waiting, no further messages are skipped.
-  static constexpr std::size_t kWindow = 10'000;
-
-  /// The window of each fair lane, which has only a few of the queue's groups.
-  static constexpr std::size_t kFairWindow = 1000;
+  /// Bounds how far delivery looks past busy groups, in waiting messages. A handover carries all of
+  /// them in one message.
+  static constexpr std::size_t kMaxWindow = 250'000;
+  /// The window while the node's memory for groups is used up. A fair lane has only a few of the
+  /// queue's groups, and gets the second value.
+  static constexpr std::size_t kMinWindow = 10'000;
+  static constexpr std::size_t kMinFairWindow = 1000;
 
   /// This object's memory use counts against the budget `memory`. The references must outlive
   /// this object. `queue` is the id of the lane's queue.
-  MessageGroups(MemoryBudget& memory, const KeptKeys& kept, QueueId queue, std::size_t window)
-      : memory_(memory), kept_(kept), queue_(queue), window_(window) {}
+  MessageGroups(MemoryBudget& memory, const KeptKeys& kept, QueueId queue, std::size_t min_window)
+      : memory_(memory), kept_(kept), queue_(queue), min_window_(min_window) {}
   ~MessageGroups();
   MessageGroups(const MessageGroups&) = delete;
   MessageGroups& operator=(const MessageGroups&) = delete;
 
+  /// Switches strict order on or off.
+  void set_strict(bool is_strict);
+  bool is_strict() const { return is_strict_; }
+
   /// Specifies which consumer may receive the next new message of a group.
   struct Claim {
-    /// True if the new message must wait, because its group has older undelivered messages.
+    /// True if the new message must wait, because its group is blocked or has older
+    /// undelivered messages.
     bool waits = false;
     Consumer* owner = nullptr;  // null if any consumer may receive the message
   };
   Claim claim(Key key) const;
 
-  /// Returns true if the limit on skipped and requeued messages (kWindow) has been reached.
-  bool is_full() const { return deferred_ >= window_; }
+  /// Returns true if no further message may be skipped.
+  bool is_full() const {
+    return waiting_ >= min_window_ && (waiting_ >= kMaxWindow || memory_.groups_are_full());
+  }
+  /// Returns true if consumers should wait for the deferred messages instead of skipping more.
+  bool has_enough() const {
+    return waiting_ >= std::max(window_, is_strict_ ? kStrictWindow : min_window_) || is_full();
+  }
+  /// Lets consumers skip more, unless the deferred messages leave so quickly that it would only
+  /// cost time. Returns true if has_enough() is now false. Otherwise call it again later.
+  bool widen(TimePoint now);
   /// Sets a message aside for later delivery, because its group cannot take a delivery now.
   void defer(Key key, Sequence sequence);
   /// Records an unacknowledged delivery, which makes `consumer` the group's owner.
   void deliver(Consumer& consumer, Key key, Sequence sequence);
   /// Stops tracking removed messages. Returns true if that may unblock a delivery.
   bool on_removed(NumberRange sequences);
-  /// Records that these messages were requeued, so that first_for() can return them for redelivery.
+  /// Records that these unacknowledged messages have begun a retry backoff.
+  void on_backoff(NumberRange sequences);
+  /// Tracks a message from LaneMessages::next_unkeyed(), unless it is tracked already.
+  void learn(Key key, Sequence sequence, bool is_in_backoff);
+  /// Records that these messages are ready again, so that first_for() can return them for
+  /// redelivery.
   void on_requeued(NumberRange sequences);
   /// Call after KeptKeys has changed for `key`.
   void on_kept_changed(Key key);
@@ -91,8 +116,17 @@ class MessageGroups {
 
   /// Returns the number of groups that have unacknowledged messages.
   std::size_t owned() const { return owned_; }
+  /// Returns the number of groups that have a message in retry backoff.
+  std::size_t in_backoff() const { return in_backoff_; }
+  /// Remembers the text of a deferred message's key, if no known group has more deferred messages.
+  void note_crowding(Key key, std::string_view text);
+  /// Returns the start of that text, and the number of that group's deferred messages.
+  std::pair<std::string_view, std::size_t> most_crowded() const {
+    return {crowded_text_, deferred_in(crowded_key_)};
+  }
 
-  /// Hands all tracked messages to the shard's next leader, and forgets them.
+  /// Hands the tracked messages to the shard's next leader, and forgets them. That leader reads the
+  /// keys of those in backoff again.
   void move_to(v1::MovedGroups& moved);
   /// Tracks the messages of `moved` as deferred, instead of as requeued ones without a group.
   /// Ignores any from the lane's `cursor` on.
@@ -101,26 +135,36 @@ class MessageGroups {
   void restore_unacked(Consumer& consumer, NumberRange sequences);
 
  private:
+  /// With strict order, most messages that are read ahead must be deferred, which is slow.
+  static constexpr std::size_t kStrictWindow = 256;
+
   struct Group {
     Key key = kNoGroup;
     Consumer* owner = nullptr;
-    std::uint64_t unacked = 0;         // number of messages that `owner` has not acked yet
+    std::uint64_t unacked = 0;  // number of messages that `owner` has not acked yet
+    std::uint64_t in_backoff = 0;
     std::set<std::uint64_t> deferred;  // skipped or requeued messages awaiting delivery
     /// Locates this group in `ready_`: its entry is ready_[listed_for][listed_at]. `listed_at` is 0
     /// if the group has no entry.
     std::uint64_t listed_at = 0;
     const Consumer* listed_for = nullptr;
   };
+  enum class State : std::uint8_t { kDeferred, kUnacked, kInBackoff };
   struct Tracked {
     Group* group;
-    bool unacked;
+    State state;
   };
   using TrackedMap = std::map<std::uint64_t, Tracked>;
 
   Group& group_of(Key key);
-  void add(std::uint64_t sequence, Group& group, bool unacked);
-  TrackedMap::iterator remove(TrackedMap::iterator at);
-  void end_delivery(Group& group);
+  bool is_blocked(const Group& group) const {
+    return group.in_backoff > 0 || (is_strict_ && group.owner != nullptr);
+  }
+  std::size_t deferred_in(Key key) const;
+  void add(std::uint64_t sequence, Group& group, State state);
+  /// These two update the counts for a message's state. The caller must then list() its group.
+  void enter(TrackedMap::iterator at, State state);
+  void leave(TrackedMap::iterator at);
   /// Updates `ready_` after the group's owner or waiting messages changed. Deletes an empty group.
   void list(Group& group);
   void unlist(Group& group);
@@ -128,13 +172,20 @@ class MessageGroups {
   MemoryBudget& memory_;
   const KeptKeys& kept_;
   const QueueId queue_;
-  const std::size_t window_;
+  const std::size_t min_window_;
+  std::size_t window_ = 0;  // see has_enough()
+  TimePoint widened_at_{};
+  std::size_t drained_ = 0;  // the deferred messages that have left since then
+  bool is_strict_ = false;
   std::unordered_map<Key, Group> groups_;
-  TrackedMap tracked_;  // skipped, requeued and unacknowledged messages, by sequence
-  RangeSet ungrouped_;  // requeued messages that have no group
-  std::size_t deferred_ = 0;
+  TrackedMap tracked_;       // by sequence
+  RangeSet ungrouped_;       // requeued messages that have no group
+  std::size_t waiting_ = 0;  // the messages that are deferred or in backoff
   std::size_t owned_ = 0;
-  /// Indexes the groups that have skipped or requeued messages, to find a consumer's next message
+  std::size_t in_backoff_ = 0;
+  Key crowded_key_ = kNoGroup;
+  std::string crowded_text_;
+  /// Indexes the unblocked groups that have deferred messages, to find a consumer's next message
   /// quickly. The outer key is the consumer that owns the group, or null. The inner key is the
   /// sequence number of the group's oldest waiting message.
   std::unordered_map<const Consumer*, std::map<std::uint64_t, Group*>> ready_;

@@ -271,6 +271,10 @@ bool Delivery::serve_group_slice(Queue& queue, const Queue::Turn& turn, Consumer
       group_reader_.next_for(lane, consumer, slice_limit(turn), kQueueBytes - queue_bytes_);
   if (found.next.wait == LaneMessages::Wait::kWatermark)
     shards_.of(lane).leader.propose_watermark(lane);
+  if (found.next.wait == LaneMessages::Wait::kEmpty && lane.groups->has_enough()) {
+    if (lane.groups->widen(clock_.now)) return true;
+    paused_.insert(queue.messages.id());
+  }
   if (found.next.wait != LaneMessages::Wait::kNothing) return false;
   Consumer& recipient = *found.recipient;
   const MessageRun& run = found.next.run;

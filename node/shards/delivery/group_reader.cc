@@ -39,8 +39,13 @@ void GroupReader::admit(Next& next, std::uint64_t room, Mode mode) {
 void GroupReader::truncate_to_recipient(const Lane& lane, Next& next, Consumer& consumer,
                                         Mode mode) {
   MessageRun& run = next.next.run;
+  const bool takes_each_key_once =
+      lane.groups->is_strict() && next.recipient != nullptr && !next.recipient->no_ack();
   const auto has_same_recipient = [&](std::string_view header) {
     const MessageGroups::Key key = lane.queue_settings().key_source->hash(header);
+    if (takes_each_key_once && key != MessageGroups::kNoGroup &&
+        std::ranges::find(keys_, key) != keys_.end())
+      return false;
     if (key != keys_.back() && recipient_of(lane, key, consumer, mode) != next.recipient)
       return false;
     keys_.push_back(key);
@@ -49,12 +54,31 @@ void GroupReader::truncate_to_recipient(const Lane& lane, Next& next, Consumer& 
   run.count = 1 + scans_.count_while(run.part(1, run.count - 1), has_same_recipient);
 }
 
+void GroupReader::learn_keys(Lane& lane, MessageRun run) {
+  LaneMessages& messages = lane.messages;
+  run.count = scans_.afford(run);
+  for (std::uint32_t i = 0; i < run.count; ++i) {
+    const Sequence sequence = run.first.next(i);
+    const bool is_in_backoff = messages.is_in_backoff(sequence);
+    if (!is_in_backoff && !messages.requeued().contains(sequence.value)) continue;
+    const std::string_view header = run.batch->header(run.begin + i);
+    lane.groups->learn(lane.queue_settings().key_source->hash(header), sequence, is_in_backoff);
+  }
+  messages.end_unkeyed({run.first.value, run.last().value});
+}
+
 GroupReader::Next GroupReader::next(Lane& lane, Consumer& consumer, std::uint32_t limit,
                                     std::uint64_t room, Mode mode) {
   MessageGroups& groups = *lane.groups;
   Shard& shard = shards_.of(lane);
   while (!scans_.exhausted()) {
     keys_.clear();
+    if (LaneMessages::Next unkeyed = lane.messages.next_unkeyed(kGroupScanMessages);
+        unkeyed.wait != LaneMessages::Wait::kEmpty) {
+      if (unkeyed.wait != LaneMessages::Wait::kNothing) return {std::move(unkeyed)};
+      learn_keys(lane, std::move(unkeyed.run));
+      continue;
+    }
     // Messages that were requeued, or skipped because their group was busy, are older than the rest
     // of the queue. Try them first.
     if (const Sequence known = groups.first_for(consumer); known > Sequence{0}) {
@@ -69,12 +93,16 @@ GroupReader::Next GroupReader::next(Lane& lane, Consumer& consumer, std::uint32_
       admit(found, room, mode);
       return found;
     }
-    if (groups.is_full()) return {};
+    if (mode == Mode::kGet ? groups.is_full() : groups.has_enough()) return {};
     Next found{shard.settler.next(lane, kGroupScanMessages)};
     MessageRun& run = found.next.run;
     if (found.next.wait != LaneMessages::Wait::kNothing) return found;
+    // The search may have passed a message in backoff whose key is not known yet.
+    if (lane.messages.next_unkeyed(1).wait != LaneMessages::Wait::kEmpty) continue;
     scans_.afford(run.part(0, 1));
-    keys_.push_back(lane.queue_settings().key_source->hash(run.batch->header(run.begin)));
+    const std::string_view key =
+        lane.queue_settings().key_source->find(run.batch->header(run.begin));
+    keys_.push_back(KeySource::hash_of(key));
     found.recipient = recipient_of(lane, keys_[0], consumer, mode);
     if (found.recipient != nullptr) {
       run.count = std::min(run.count, limit);
@@ -85,6 +113,7 @@ GroupReader::Next GroupReader::next(Lane& lane, Consumer& consumer, std::uint32_
     truncate_to_recipient(lane, found, consumer, mode);
     lane.messages.skip(run);
     for (std::uint32_t i = 0; i < run.count; ++i) groups.defer(keys_[i], run.first.next(i));
+    groups.note_crowding(keys_[0], key);
     // This Get request could not take these messages. Schedule a delivery, so that the queue's
     // consumers can receive them.
     if (mode == Mode::kGet) shard.settler.wake(lane);

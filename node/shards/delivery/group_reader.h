@@ -11,7 +11,7 @@
 namespace segue::node {
 
 /// Selects the next messages and their consumer in a queue with message groups. Skips messages
-/// whose group is owned by a consumer without credit. Reactor thread only.
+/// whose group is blocked, or owned by a consumer without credit. Reactor thread only.
 class GroupReader {
  public:
   /// The references must outlive this object.
@@ -37,6 +37,8 @@ class GroupReader {
  private:
   enum class Mode : std::uint8_t { kPush, kGet };
   Next next(Lane& lane, Consumer& consumer, std::uint32_t limit, std::uint64_t room, Mode mode);
+  /// Passes the keys of the messages from LaneMessages::next_unkeyed() to the lane's groups.
+  void learn_keys(Lane& lane, MessageRun run);
   static Consumer* recipient_of(const Lane& lane, MessageGroups::Key key, Consumer& consumer,
                                 Mode mode);
   /// Shortens the selection in `next` to fit the recipient's credit. `room` additionally limits its

@@ -151,6 +151,11 @@ Step SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& bud
     if (budget == 0) return Step::kRetryLater;
   }
   const std::uint64_t settled = std::exchange(work.settled, 0);
+  if (settled > 0 && tags.delay_ms > 0 && consumer.stream() != nullptr) {
+    return refuse(
+        "a stream does not redeliver, so the retry delay has no effect; publish the message to a "
+        "queue to retry it");
+  }
   if (settled == numbers.count()) return Step::kDone;
   return refuse(settled == 0
                     ? "unknown or already settled"

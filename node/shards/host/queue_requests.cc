@@ -67,6 +67,15 @@ void add_lane_memory(const LaneMessages& lane, v1::QueueDescription& description
                                lane.window().messages().memory_bytes());
 }
 
+void add_groups(const MessageGroups& groups, v1::QueueDescription& description) {
+  description.set_groups(description.groups() + groups.owned());
+  description.set_groups_in_backoff(description.groups_in_backoff() + groups.in_backoff());
+  const auto [key, messages] = groups.most_crowded();
+  if (!groups.is_full() || messages < description.crowded_key().messages()) return;
+  description.mutable_crowded_key()->set_key(messages == 0 ? "" : std::string(key));
+  description.mutable_crowded_key()->set_messages(messages);
+}
+
 void add_lane_counters(const LaneMessages& lane, v1::QueueDescription& description) {
   add_lane_memory(lane, description);
   description.set_enqueued_total(description.enqueued_total() + lane.stats().enqueued);
@@ -557,8 +566,9 @@ void QueueRequests::describe(const Queue& queue, v1::QueueDescription& descripti
   queue.traffic->describe(clock_.now, *description.mutable_traffic());
   queue.each_lane([&](const Lane& lane) {
     add_lane_counters(lane.messages, description);
-    if (lane.groups) description.set_groups(description.groups() + lane.groups->owned());
+    if (lane.groups) add_groups(*lane.groups, description);
   });
+  description.set_strict_order(queue.settings.kind.is_strict);
   if (queue.delay_lane != nullptr) add_lane_memory(queue.delay_lane->messages, description);
 }
 

@@ -24,21 +24,24 @@ TEST(QueueKind, FollowsFromTheArguments) {
   };
   const QueueKind priorities{Order::kPriorities, Retention::kUnsettled, 4};
   const QueueKind groups{Order::kGroups};
+  const QueueKind strict{.order = Order::kGroups, .is_strict = true};
   const QueueKind last_value{Order::kFifo, Retention::kNewestPerKey};
-  const Set reordering{&kMessageGroups, &kFair};
-  const Set splitting{&kMaxPriority, &kMessageGroups, &kFair, &kPartitions};
+  const Set reordering{&kMessageGroups, &kStrictOrder, &kFair};
+  const Set splitting{&kMaxPriority, &kMessageGroups, &kStrictOrder, &kFair, &kPartitions};
   const Row rows[] = {
       {"classic", {}, {}},
       {"quorum", {}, {Order::kQuorumPriorities, Retention::kUnsettled, 1}},
       {"stream", {}, {Order::kFifo, Retention::kStream}},
       {"quorum", {&kMaxPriority}, priorities, reordering},
       {"quorum", {&kFair, &kRetryDelay, &kPartitions}, {Order::kFairKeys}},
-      {"quorum", {&kMessageGroups}, groups, {&kRetryDelay}},
-      {"classic", {&kMessageGroups, &kFair}, {Order::kFairGroups}, {&kRetryDelay}},
+      {"quorum", {&kMessageGroups}, groups},
+      {"classic", {&kMessageGroups, &kFair}, {Order::kFairGroups}},
       {"quorum", {&kLastValue}, last_value, splitting},
       {"classic", {&kMaxPriority, &kFair}, priorities, reordering, "'x-fair' and"},
       {"classic", {&kMaxPriority, &kMessageGroups}, priorities, reordering, "'x-message-groups'"},
-      {"classic", {&kMessageGroups, &kRetryDelay}, groups, {&kRetryDelay}, "'x-message-groups'"},
+      {"classic", {&kMessageGroups, &kRetryDelay}, strict},
+      {"classic", {&kStrictOrder}, strict},
+      {"classic", {&kMaxPriority, &kStrictOrder}, priorities, reordering, "'x-strict-order'"},
       {"classic", {&kLastValue, &kMessageGroups}, last_value, splitting, "'x-last-value' cannot"},
       {"classic", {&kLastValue, &kPartitions}, last_value, splitting, "'x-last-value' cannot"},
       {"classic", {&kSingleActiveConsumer, &kPartitions}, {}, {&kPartitions}, "an exclusive or"},

@@ -19,7 +19,7 @@ class MessageGroupsTest : public MemoryDataCenterTest {
     auto& all = *definitions.back().mutable_arguments();
     all["x-message-groups"].set_bool_value(true);
     for (const auto& [name, value] : arguments) {
-      if (name == "x-single-active-consumer") {
+      if (name == "x-single-active-consumer" || name == "x-strict-order") {
         all[name].set_bool_value(value != 0);
       } else {
         all[name].set_int_value(value);

@@ -242,14 +242,23 @@ TEST_F(MessageGroupQueue, LookaheadPastBusyGroupIsBounded) {
   subscribe(1, 1, {.prefetch = 1});
   publish({"a1"}, 1);
   run_until_idle();
-  std::vector<std::string> busy(500, "a2");
-  for (std::size_t sent = 0; sent < MessageGroups::kWindow; sent += busy.size()) publish(busy, 1);
+  recounts = false;
+  const std::vector<std::string> busy(5000, "a2");
+  for (std::size_t sent = 0; sent < MessageGroups::kMaxWindow; sent += busy.size()) {
+    publish(busy, 1);
+    run_iteration();
+  }
   publish({"b1"}, 1);
   run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1"}));
   subscribe(2, 1, {.prefetch = 1});
-  run_until_idle();
+  for (int i = 0; i < 8; ++i) {
+    tick();
+    run_until_idle();
+  }
   EXPECT_EQ(take_bodies(2), (Bodies{})) << "b1 is beyond the lookahead window";
+  EXPECT_EQ(status(1).crowded_key().key(), "a");
+  EXPECT_EQ(status(1).crowded_key().messages(), MessageGroups::kMaxWindow);
   settle(1, 1, 1);
   run_until_idle();
   run_until_idle();

@@ -79,17 +79,28 @@ TEST(QueuePolicies, OmitsInapplicableSettings) {
   (*groups.mutable_arguments())["x-message-groups"].set_bool_value(true);
   (*groups.mutable_arguments())["x-dead-letter-exchange"].set_string_value("");
   const EffectiveQueue effective = effective_of(groups, policies);
-  EXPECT_FALSE(effective.definition.arguments().contains("x-retry-delay"));
-  EXPECT_FALSE(effective.definition.arguments().contains("x-retry-factor"));
+  EXPECT_TRUE(effective.definition.arguments().contains("x-retry-delay"));
   EXPECT_TRUE(effective.definition.arguments().contains("x-dead-letter-routing-key"));
-  EXPECT_EQ(effective.settings.size(), 3u);
+  EXPECT_FALSE(decide_kind(effective.definition).kind.is_strict) << "the backoff is a policy's";
+}
+
+TEST(QueuePolicies, DoNotSwitchOffTheStrictOrderOfAQueueWithItsOwnBackoff) {
+  v1::PolicyDefinition groups = policy("p", "^a");
+  (*groups.mutable_definition())["message-groups"].set_bool_value(true);
+  (*groups.mutable_definition())["strict-order"].set_bool_value(false);
+  Policies policies;
+  policies.set(groups);
+  v1::QueueDefinition own = queue("a");
+  (*own.mutable_arguments())["x-delayed-retry-type"].set_string_value("all");
+  (*own.mutable_arguments())["x-delayed-retry-min"].set_int_value(1000);
+  EXPECT_TRUE(decide_kind(effective_of(own, policies).definition).kind.is_strict);
 }
 
 TEST(QueuePolicies, DoNotReorderTheQueueOfAnMqttSession) {
   v1::PolicyDefinition all = with(policy("p", ""), "delayed-retry-type", "all");
   for (const char* key : {"partitions", "retry-delay", "consumer-timeout", "max-length"})
     all = with(all, key, 4);
-  for (const char* key : {"fair", "message-groups"})
+  for (const char* key : {"fair", "message-groups", "strict-order"})
     (*all.mutable_definition())[key].set_bool_value(true);
   Policies policies;
   policies.set(all);
