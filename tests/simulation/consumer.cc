@@ -62,7 +62,7 @@ void Consumer::settle() {
     settled.mutable_tags()->set_last(tag);
     if (!finishing_ && world_.one_in(10)) {
       settled.set_outcome(v1::OUTCOME_REQUEUE);
-      settled.set_delay_ms(world_.one_in(2) ? 0 : 200);
+      settled.set_delay_ms(world_.one_in(2) || queue_.kind == QueuePlan::kStream ? 0 : 200);
       ledger_.on_requeued(message);
     } else {
       settled.set_outcome(v1::OUTCOME_ACK);

@@ -41,7 +41,7 @@ std::uint64_t CreditClaim::cap() const {
   constexpr std::uint64_t kMinCapBytes = 32 << 10;
   const std::uint64_t read = link_->recently_read(*session_);
   const std::uint64_t earned =
-      std::min(read, 3 * kMinCapBytes) + 2 * (read - std::min(read, kSocketBytes));
+      std::min(read / 2, 3 * kMinCapBytes) + 2 * (read - std::min(read, kSocketBytes));
   return std::min(host_.session_cap, std::max({kMinCapBytes, host_.unearned_cap, earned}));
 }
 
