@@ -242,7 +242,8 @@ def test_waiting_uploads_hold_little_and_a_long_wait_names_the_holders(photo_ser
     metrics = Scrape(photo_server, "r1")
     assert metrics("segue_router_upload_wait_seconds") >= 30
     assert metrics("segue_router_cluster_alarms", alarm="memory_wait") == 1
-    assert metrics("segue_router_memory_holder_bytes") == 3 * 15 * MIB
+    holders = metrics.select("segue_router_memory_holder_bytes")
+    assert [(labels["connection"][:3], size) for labels, size in holders] == [("r1/", 15 * MIB)] * 3
     assert metrics("segue_router_upload_memory_bytes") < (8 * 15 + 13) * MIB
     assert "a publisher's upload has waited" in photo_server.segue("status", code=1)
     assert "The largest holders are camera" in photo_server.segue("status", "--json", code=1)

@@ -99,6 +99,8 @@ def test_the_reference_lists_exactly_the_exported_metrics(cluster):
     rows = re.findall(r"^\| `(\w+)` \| (counter|gauge|histogram) \|(.*?)\|", page, re.M)
     assert sorted(row[:2] for row in rows) == sorted(scrape.types.items())
     for name, _, labels in rows:
+        if name == "segue_router_memory_holder_bytes":
+            continue  # it has series only during an alarm, which test_flow_control.py raises
         exported = {label for found, _ in scrape.select(name) for label in found}
         assert exported - {"member"} == set(re.findall(r"`(\w+)`", labels)), name
 
