@@ -98,7 +98,8 @@ struct BudgetShares {
   std::uint64_t blockable_window_bytes(std::uint64_t blocked_bytes) const {
     return std::min(budget / 8, budget / 4 - std::min(budget / 4, blocked_bytes));
   }
-  /// What the blocked publishers may hold before the newest are closed.
+  /// The most memory that blocked publishers may hold together. Above it, the router closes those
+  /// that were blocked last.
   std::uint64_t max_blocked_bytes() const { return budget / 2; }
 };
 

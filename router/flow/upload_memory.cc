@@ -12,9 +12,9 @@ namespace {
 
 // A client that sends 16 KiB/s never stalls. This rate leaves it room for overhead and jitter.
 constexpr std::int64_t kMinBytesPerSecond = 12 << 10;
-// While others wait, an upload with this lag gives back the memory that it has not filled.
+// While others wait, an upload that is this far behind that rate releases its unfilled memory.
 constexpr Duration kMaxReservedLag = std::chrono::seconds(1);
-// With this lag, it has stalled.
+// An upload that is this far behind the minimum rate has stalled, and is closed if others wait.
 constexpr Duration kMaxLag = std::chrono::seconds(30);
 // Once many uploads have stalled, their memory probably goes to further dead clients. A live one
 // sends within a round trip of being read, so these get much less time.

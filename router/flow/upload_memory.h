@@ -61,7 +61,8 @@ class UploadMemory {
     std::map<std::uint64_t, Upload*> waiting_and_fast;
     std::size_t admitted = 0;
     const Upload* unlimited = nullptr;  // may exceed the limit
-    /// The memory that recent messages of unknown size have needed, or 0.
+    /// The reservation for a message that announces no size, estimated from those that have
+    /// recently finished in this queue. 0 means that there is no estimate yet.
     std::uint64_t usual_bytes = 0;
     /// Rises by two for each stalled upload, and falls by one for each that was alive after a wait.
     std::size_t suspicion = 0;
@@ -134,7 +135,8 @@ class Upload {
   SizeClass size_class() const { return size_class_of(wait_queue_->first.second); }
   /// Returns the size of the reservation that admits this upload.
   std::uint64_t wanted_bytes() const;
-  /// Returns how far the client has fallen behind the slowest rate that is not a stall.
+  /// Returns the time by which the client is behind the minimum upload rate. For a silent client,
+  /// that is the time since its last bytes arrived.
   Duration lag() const;
   /// Returns true if the upload is too slow for the admission that it has.
   bool wastes_admission() const;

@@ -200,7 +200,7 @@ class PublishLedger {
   void keep_rejection(ShardId shard, const v1::Error& error) {
     lasting_rejections_.try_emplace(shard, error);
   }
-  /// Returns that rejection, or null.
+  /// Returns the error that keep_rejection() has stored for `shard`, or null if there is none.
   const v1::Error* lasting_rejection(ShardId shard) const {
     const auto found = lasting_rejections_.find(shard);
     return found == lasting_rejections_.end() ? nullptr : &found->second;

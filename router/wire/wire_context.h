@@ -84,7 +84,8 @@ class WireContext {
   std::string vhost;
   std::string user;
   std::optional<Status> failure;
-  /// Becomes the `failure` once the publishes that have waited have had time to be read.
+  /// An error that closes the connection later. It waits until the client's publishes are no longer
+  /// blocked, and then a few seconds more, so that those still in the socket are read first.
   std::optional<Status> postponed_failure;
   /// False once the client has disconnected, or the connection has begun to close. Deliveries must
   /// then be released instead of written.

@@ -87,7 +87,8 @@ class LinkCredit {
   };
 
   Host& host_of(std::string_view name);
-  /// Returns the session's `read_bytes`, halved for each half second since they were recorded.
+  /// Returns how many bytes the session's client has read recently. The count decays with a
+  /// half-life of half a second, so a client that stops reading loses its higher cap.
   std::uint64_t recently_read(const Session& session) const;
   /// Serves the claims of `queue` in order from `credit`, and wakes them. Stops at the first claim
   /// that needs more than remains.

@@ -67,11 +67,12 @@ class MessageGroups {
   };
   Claim claim(Key key) const;
 
-  /// Returns true if no further message may be skipped.
+  /// Returns true if the hard limit on waiting messages is reached. Delivery then looks no further
+  /// into the queue, so the messages of other groups wait too.
   bool is_full() const {
     return waiting_ >= min_window_ && (waiting_ >= kMaxWindow || memory_.groups_are_full());
   }
-  /// Returns true if consumers should wait for the deferred messages instead of skipping more.
+  /// Returns true if the current lookahead is used up. Unlike the hard limit, widen() can raise it.
   bool has_enough() const {
     return waiting_ >= std::max(window_, is_strict_ ? kStrictWindow : min_window_) || is_full();
   }
