@@ -36,6 +36,9 @@ void DepartedRouters::on_node_up(const Node& node) {
 void DepartedRouters::on_node_state(const Node& node) {
   state_at_[node.id] = time_.now;
   for (const std::string& router : node.state.routers()) seen_at_[router] = time_.now;
+  linked_.insert(node.state.routers().begin(), node.state.routers().end());
+  disappearances_ += std::erase_if(
+      linked_, [this](const std::string& router) { return !nodes_.any_reaches_router(router); });
 }
 
 void DepartedRouters::on_tick() {

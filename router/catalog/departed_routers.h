@@ -1,7 +1,9 @@
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -29,6 +31,9 @@ class DepartedRouters {
 
   /// Returns the other routers that may be running, although no reachable node has a link to them.
   std::vector<std::string> out_of_reach() const;
+  /// Returns how often a router has lost its last link to a reachable node. Every report of a node
+  /// counts, so this includes a router that ran for only a moment.
+  std::uint64_t disappearances() const { return disappearances_; }
 
  private:
   /// Returns how the router has ended, or nullopt if it may be alive.
@@ -44,6 +49,8 @@ class DepartedRouters {
   Logger& log_;
   std::map<std::string, TimePoint> state_at_;  // by node: when its latest state arrived
   std::map<std::string, TimePoint> seen_at_;   // by router: when a node last listed it
+  std::set<std::string> linked_;               // the routers that a reachable node lists
+  std::uint64_t disappearances_ = 0;
   TimePoint node_up_at_{};
   TimePoint next_check_{};
 };

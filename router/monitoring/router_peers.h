@@ -51,11 +51,15 @@ class RouterPeers {
   void announce(v1::RouterQuery query, Done done);
 
   const std::string& router_id() const { return router_id_; }
+  /// Returns true if `router` is another router, and a node reaches it.
+  bool reaches(const std::string& router) const {
+    return router != router_id_ && nodes_.any_reaches_router(router);
+  }
+  /// Returns a number that grows whenever reaches() becomes false for a router.
+  std::uint64_t disappearances() const { return departed_.disappearances(); }
 
   void on_relay(Node& node, v1::Relay& message);
   void on_tick();
-  /// Returns the other routers that a node reaches, each with the best node to relay to it.
-  std::map<std::string, Node*> other_routers() const;
 
  private:
   struct Gather {
@@ -69,6 +73,8 @@ class RouterPeers {
     v1::Reply result{};
   };
 
+  /// Returns the other routers that a node reaches, each with the best node to relay to it.
+  std::map<std::string, Node*> other_routers() const;
   bool is_abandoned(const Gather& gather) const;
   void start_waiting();
   void finish(Gather& gather);

@@ -54,6 +54,17 @@ def test_another_router_publishes_the_will_once(broker, name, how, returns):
         assert retained(broker, f"{name}/+") == {f"{name}/first": "offline", f"{name}/last": "offline"}
 
 
+def test_a_router_that_ran_only_for_a_moment_leaves_its_will_too(broker, name):
+    with connect(broker, router="r2") as watcher:
+        watcher.subscribe(f"{name}/+", qos=1)
+        for number in range(5):
+            vanish(broker, {f"{name}/{number}": 1})
+            broker.kill("r1")
+            assert watcher.message().topic == f"{name}/{number}"
+            eventually(lambda: broker.get("queues/%2F/amq.mqtt.sessions", router="r2")["messages"] == 0)
+            broker.start("r1")
+
+
 def test_a_resumed_session_cancels_the_will_for_good(broker, name):
     vanish(broker, {f"{name}/back": 600})
     assert stored_records(broker) == 1

@@ -12,7 +12,6 @@ namespace {
 
 // A virtual host whose node is down occupies one read, and must not delay the others.
 constexpr std::size_t kMaxRecordReads = 16;
-constexpr Duration kRouterWatchInterval = std::chrono::seconds(1);
 constexpr Duration kSearchAgainAfter = std::chrono::seconds(10);
 
 v1::Browse records_after(const std::string& key) {
@@ -31,7 +30,9 @@ WillSearch::Read::Read(Services& services, const Cursor& from)
 void WillSearch::on_tick() {
   if (!services_.core.check_accepting()) return reads_.clear();
   if (!services_.catalog.complete()) return;
-  if (services_.time.now >= next_watch_at_) watch_routers();
+  const std::uint64_t disappearances = services_.peers.disappearances();
+  if (std::exchange(disappearances_, disappearances) != disappearances)
+    next_search_at_ = services_.time.now;
   for (auto read = reads_.begin(); read != reads_.end();) {
     std::optional<RecordReader::Page>& page = read->reader.poll();
     if (page) on_page(read->vhost, *page);
@@ -49,18 +50,10 @@ void WillSearch::on_tick() {
     reads_.emplace_back(services_, unread_.front());
 }
 
-void WillSearch::watch_routers() {
-  next_watch_at_ = services_.time.now + kRouterWatchInterval;
-  std::set<std::string> reachable;
-  for (const auto& [router, node] : services_.peers.other_routers()) reachable.insert(router);
-  if (!std::ranges::includes(reachable, reachable_)) next_search_at_ = services_.time.now;
-  reachable_ = std::move(reachable);
-}
-
 void WillSearch::on_page(const std::string& vhost, RecordReader::Page& page) {
   bool is_complete = !is_error(page.outcome.reason);
   for (const v1::MqttSessionRecord& record : page.records) {
-    if (record.has_will() && !reachable_.contains(record.will().router()))
+    if (record.has_will() && !services_.peers.reaches(record.will().router()))
       is_complete &= wills_.adopt(vhost, record.will()) == Step::kDone;
   }
   if (page.after_key) unread_.push_back({vhost, *std::move(page.after_key)});

@@ -1,9 +1,9 @@
 #pragma once
 
+#include <cstdint>
 #include <deque>
 #include <list>
 #include <optional>
-#include <set>
 #include <string>
 
 #include "router/protocols/mqtt/publish/record_reader.h"
@@ -33,13 +33,11 @@ class WillSearch {
     RecordReader reader;
   };
 
-  void watch_routers();
   void on_page(const std::string& vhost, RecordReader::Page& page);
 
   Services& services_;
   Wills& wills_;
-  std::set<std::string> reachable_;  // the other routers
-  TimePoint next_watch_at_{};
+  std::uint64_t disappearances_ = 0;  // of other routers, at the last tick
   TimePoint next_search_at_{};
   std::deque<Cursor> unread_;
   std::list<Read> reads_;
