@@ -9,6 +9,7 @@
 #include "client/operator_calls.h"
 #include "client/wire/convert.h"
 #include "common/messages/message_batch.h"
+#include "common/proto_helpers/message_state.h"
 
 namespace segue::client {
 
@@ -250,6 +251,11 @@ Result<Admin::BrowsePage> page_of(const v1::BrowseOk& wire, const SharedBytes& b
     }
   }
   page.due_ms.assign(wire.due_ms().begin(), wire.due_ms().end());
+  if (wire.states_size() == wire.batch().sizes_size() &&
+      wire.delivery_counts_size() == wire.states_size()) {
+    for (int i = 0; i < wire.states_size(); ++i) page.states.push_back(state_name(wire.states(i)));
+    page.delivery_counts.assign(wire.delivery_counts().begin(), wire.delivery_counts().end());
+  }
   if (page.positions.size() != page.messages.size() ||
       (!page.due_ms.empty() && page.due_ms.size() != page.messages.size())) {
     return Error{ErrorCode::kInternalError,

@@ -14,6 +14,7 @@ void CallTable::add(Call call) {
   const std::uint64_t id = ++last_id_;
   call.request.header.properties.correlation_id = std::to_string(id);
   call.request.header.properties.reply_to = kReplyQueue;
+  call.request.header.may_be_unroutable = true;  // only the call fails for that
   deadlines_.emplace(call.deadline, id);
   calls_.emplace(id, std::move(call));
 }

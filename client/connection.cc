@@ -5,6 +5,7 @@
 #include "client/connection_core.h"
 #include "client/link/client_keys.h"
 #include "client/link/router_link.h"
+#include "client/worker_pool.h"
 #include "common/process/descriptor_limit.h"
 #include "common/zmq/name_lookup.h"
 
@@ -52,12 +53,17 @@ Admin& Connection::admin() {
 }
 
 Result<Consumer> Connection::subscribe(const std::string& queue, const ConsumerOptions& options) {
-  return core_->subscribe(queue, options, nullptr);
+  return core_->subscribe(queue, options, {});
 }
 
 Result<Consumer> Connection::subscribe(const std::string& queue, const ConsumerOptions& options,
                                        Consumer::Handler handler) {
-  return core_->subscribe(queue, options, std::move(handler));
+  return core_->subscribe(queue, options, {std::move(handler)});
+}
+
+Status Connection::serve(const std::string& queue, const ServeOptions& options,
+                         const Consumer::Handler& handler) {
+  return WorkerPool::serve(*core_, queue, options, handler);
 }
 
 Result<Consumer> Connection::subscribe_exchange(const std::string& exchange,

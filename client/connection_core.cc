@@ -59,6 +59,8 @@ Status check(const ConnectionOptions& options) {
     return invalid("producer_id",
                    fmt::format("has {} bytes, at most 64 are allowed", options.producer_id.size()));
   }
+  if (!options.password_file.empty() && (!options.password.empty() || options.token))
+    return invalid("password_file", "cannot be combined with password or token");
   if (options.first_seq == 0) return invalid("first_seq", "must be 1 or more");
   if (options.heartbeat <= milliseconds(0)) return invalid("heartbeat", "must be above 0");
   if (options.attempt_timeout <= milliseconds(0)) {
@@ -160,11 +162,13 @@ std::optional<TimePoint> ConnectionCore::run() {
   transport_->disconnect();
   mailbox_->close();
   for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
-  session_.end(connection_closed());
-  requests_.fail_all(connection_closed());
-  calls_.close(connection_closed());
-  consumers_.close(connection_closed());
-  window_.close();
+  const Error reason = refusal_.value_or(connection_closed());
+  session_.end(reason);
+  requests_.fail_all(reason);
+  calls_.close(reason);
+  consumers_.close(reason);
+  window_.close(reason);
+  if (refusal_) set_state(ConnectionState::kClosed, refusal_);
   return std::nullopt;
 }
 
@@ -237,6 +241,13 @@ void ConnectionCore::lose_session(const Error& reason, TimePoint now) {
   } else if (was_ready) {
     policy_.session_ended(now - session_began_);
   }
+  const bool has_fixed_password = !options_.token && options_.password_file.empty();
+  if (!was_ready && reason.code == ErrorCode::kAccessRefused && has_fixed_password &&
+      session_.sessions() > 0 && policy_.gives_up_after_refusal(now)) {
+    const std::lock_guard lock(mutex_);
+    refusal_ = reason;
+    stopping_ = true;
+  }
   departure_.reset();
   transport_->disconnect();
   requests_.set_connection_error(reason.to_string());
@@ -289,6 +300,7 @@ void ConnectionCore::set_state(ConnectionState state, const std::optional<Error>
 
 void ConnectionCore::on_ready(const v1::HelloOk& hello) {
   session_began_ = clock_.now();
+  policy_.login_accepted();
   requests_.set_connection_error({});
   {
     const std::lock_guard lock(mutex_);
@@ -336,8 +348,9 @@ void ConnectionCore::report_blocked() {
 
 Status ConnectionCore::post(IoMailbox::Command command) {
   if (is_inherited()) return inherited_error();
-  if (!mailbox_->post(std::move(command))) return connection_closed();
-  return {};
+  if (mailbox_->post(std::move(command))) return {};
+  const std::lock_guard lock(mutex_);
+  return refusal_.value_or(connection_closed());
 }
 
 void ConnectionCore::request(v1::Request request, std::chrono::milliseconds timeout,
@@ -356,12 +369,12 @@ void ConnectionCore::request(v1::Request request, std::chrono::milliseconds time
 }
 
 Result<Consumer> ConnectionCore::subscribe(const std::string& queue, const ConsumerOptions& options,
-                                           Consumer::Handler handler) {
+                                           ConsumerCore::Callbacks callbacks) {
   v1::Consume consume;
   consume.set_queue(queue);
   if (Status valid = check_text(consume); !valid) return valid.error();
   if (Status valid = check_table(options.arguments); !valid) return valid.error();
-  return start_consumer(queue, options, {std::move(handler)}, std::nullopt);
+  return start_consumer(queue, options, std::move(callbacks), std::nullopt);
 }
 
 Result<Consumer> ConnectionCore::subscribe_exchange(const std::string& exchange,
@@ -487,7 +500,7 @@ void ConnectionCore::stop() {
   closed_ = true;
   mailbox_->post([this] { stopping_ = true; });
   thread_->finish(transport_->poller().fd());
-  set_state(ConnectionState::kClosed, std::nullopt);
+  if (state() != ConnectionState::kClosed) set_state(ConnectionState::kClosed, std::nullopt);
 }
 
 ConnectionState ConnectionCore::state() const {

@@ -54,7 +54,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   /// on the I/O thread, or inline if the request is invalid or the connection is closed.
   void request(v1::Request request, std::chrono::milliseconds timeout, RequestTable::Done done);
   Result<Consumer> subscribe(const std::string& queue, const ConsumerOptions& options,
-                             Consumer::Handler handler);
+                             ConsumerCore::Callbacks callbacks);
   Result<Consumer> subscribe_exchange(const std::string& exchange,
                                       const ExchangeSubscription& subscription,
                                       Consumer::Handler handler);
@@ -140,6 +140,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   std::optional<ServerInfo> server_;
   BlockedState blocked_;
   std::uint64_t sessions_ = 0;
+  std::optional<Error> refusal_;  // set if the connection ends because its password stays refused
   // Each router's latest error.
   std::map<std::string, Error> router_errors_;
   // Counts the connection attempts that failed with a permanent error. A successful handshake

@@ -3,10 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <limits>
 #include <utility>
 
 #include "client/link/fork_safety.h"
+#include "common/base/utf8.h"
 #include "common/process/descriptor_limit.h"
 
 namespace segue::client {
@@ -39,8 +41,9 @@ ConsumerCore::ConsumerCore(std::string queue, ConsumerOptions options, Callbacks
       callbacks_(std::move(callbacks)),
       mailbox_(std::move(mailbox)),
       owner_(owner),
+      has_default_prefetch_(!options_.prefetch && !options_.no_ack),
       prefetch_(options_.prefetch.value_or(0)) {
-  if (!options_.prefetch && !options_.no_ack) window_.emplace();
+  if (has_default_prefetch_) window_.emplace();
 }
 
 // ---- fetching deliveries
@@ -85,7 +88,7 @@ void ConsumerCore::wait_for_delivery(std::unique_lock<std::mutex>& lock,
 }
 
 void ConsumerCore::note_waiting(std::unique_lock<std::mutex>& lock) {
-  if (!window_ || is_paused_) return;
+  if (!window_ || is_paused_ || must_rewind_) return;
   window_->on_waiting();
   if (!window_->is_too_small()) return;
   mark_dirty(lock, /*urgent=*/true);
@@ -151,8 +154,19 @@ void ConsumerCore::on_window_applied(std::uint32_t size, Duration round_trip) {
   mark_dirty(lock, /*urgent=*/true);
 }
 
+bool ConsumerCore::has_default_prefetch() const {
+  const std::lock_guard lock(mutex_);
+  return has_default_prefetch_;
+}
+
+void ConsumerCore::lift_default_prefetch() {
+  const std::lock_guard lock(mutex_);
+  window_.reset();
+}
+
 void ConsumerCore::fix_prefetch(std::uint32_t prefetch) {
   const std::lock_guard lock(mutex_);
+  has_default_prefetch_ = false;
   window_.reset();
   prefetch_ = prefetch;
 }
@@ -170,9 +184,29 @@ void ConsumerCore::settle(std::uint64_t session, const SettledRange& range) {
   if (session != session_) return;
   settled_.add(range);
   note_settled(range);
+  const bool is_return =
+      range.outcome == v1::OUTCOME_REQUEUE || range.outcome == v1::OUTCOME_RELEASE;
+  // Without a window, the queue has a tight limit, which would drop the released messages.
+  must_rewind_ |= is_return && client_keeps_order_ && window_ && !is_worker_pool();
   // If no deliveries are buffered, skip the batching delay: the broker may have reached the
   // prefetch limit and be waiting for this ack.
-  mark_dirty(lock, settled_.tags() >= urgent_tags(prefetch_locked()) || buffer_.empty());
+  mark_dirty(lock,
+             settled_.tags() >= urgent_tags(prefetch_locked()) || buffer_.empty() || must_rewind_);
+}
+
+void ConsumerCore::warn_of_ignored_delay() {
+  if (has_warned_.test_and_set()) return;
+  const std::string text = fmt::format(
+      "segue: warning: stream {} does not redeliver, so the retry delay has no effect; publish the "
+      "message to a queue to retry it\n",
+      in_quotes(queue_));
+  (void)std::fputs(text.c_str(), stderr);
+}
+
+bool ConsumerCore::holds(std::uint64_t session, std::uint64_t tag) const {
+  if (is_inherited()) return false;
+  const std::lock_guard lock(mutex_);
+  return session == session_ && held_.contains(tag);
 }
 
 void ConsumerCore::note_settled(const SettledRange& range) {
@@ -274,13 +308,14 @@ void ConsumerCore::restart(std::uint64_t session, std::uint64_t number) {
   unreported_bytes_ = 0;
   settled_.clear();
   held_ = {};
-  is_paused_ = false;
-  if (window_) window_.emplace();
+  is_paused_ = must_rewind_ = false;
+  if (has_default_prefetch_) window_.emplace();
 }
 
 void ConsumerCore::set_paused(bool paused) {
   std::unique_lock lock(mutex_);
   is_paused_ = paused && !options_.no_ack;
+  if (paused) must_rewind_ = false;
   lock.unlock();
   if (!paused) notify_ready();
 }
@@ -290,6 +325,11 @@ void ConsumerCore::release_if_paused() {
   if (!is_paused_ || next_offset_ || buffer_.empty()) return;
   release_buffered(0);
   mark_dirty(lock, /*urgent=*/true);
+}
+
+bool ConsumerCore::must_rewind() const {
+  const std::lock_guard lock(mutex_);
+  return must_rewind_;
 }
 
 bool ConsumerCore::has_jobs() const {
@@ -333,6 +373,7 @@ segue::Status ConsumerCore::deliver(DeliveredFramePtr frame) {
                                            frame->first_tag(), last_tag_)};
   }
   last_tag_ = frame->last_tag();
+  client_keeps_order_ = frame->client_keeps_order();
   if (!next_offset_) next_offset_ = frame->offset(0);
   // With no_ack, the buffer outlasts a reconnect, so the stream must continue after it.
   if (const auto offset = frame->offset(frame->count() - 1); offset && options_.no_ack)

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
@@ -40,6 +41,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
     Consumer::Handler handler{};
     /// See ExchangeSubscription::on_gap.
     std::function<void()> on_gap{};
+    /// See v1::Consume.is_worker_pool.
+    bool is_worker_pool = false;
   };
 
   ConsumerCore(std::string queue, ConsumerOptions options, Callbacks callbacks,
@@ -49,6 +52,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   bool is_inherited() const { return fork_.is_inherited(); }
   const std::string& queue() const { return queue_; }
   const ConsumerOptions& options() const { return options_; }
+  bool is_worker_pool() const { return callbacks_.is_worker_pool; }
 
   // ---- application threads
 
@@ -59,6 +63,10 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   bool has_ended(std::uint64_t session) const {
     return is_inherited() || session != mailbox_->session();
   }
+  /// Returns true if the application has taken this delivery, and not settled it.
+  bool holds(std::uint64_t session, std::uint64_t tag) const;
+  /// Prints once that a stream cannot delay a retry. No call could return that error.
+  void warn_of_ignored_delay();
   Result<int> descriptor();
   /// Starts the thread that runs the handler, if there is one.
   void start_handler();
@@ -104,6 +112,9 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   /// Returns a paused consumer's buffered deliveries to their queue. Keeps the deliveries of a
   /// stream, which would not deliver them again.
   void release_if_paused();
+  /// Returns true if the application has requeued a message, and must get it again before the later
+  /// messages of its group. It gets no delivery until a pause has emptied the buffer.
+  bool must_rewind() const;
   /// Returns true if the application has taken a delivery in this session, and not settled it.
   bool has_jobs() const;
   /// Returns true if take_outgoing() has settlements to return.
@@ -120,6 +131,10 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   /// Reports that the broker has applied the window `size`, and releases the buffered deliveries
   /// that exceed it. Otherwise they could time out here while other consumers are idle.
   void on_window_applied(std::uint32_t size, Duration round_trip);
+  /// Returns true if the application has not chosen a prefetch limit.
+  bool has_default_prefetch() const;
+  /// Removes the default limit until the next restart(), because the router has done so.
+  void lift_default_prefetch();
   /// Replaces the window with a fixed limit.
   void fix_prefetch(std::uint32_t prefetch);
   /// Returns the current limit on unsettled deliveries, or 0 for none.
@@ -161,7 +176,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   /// Records that the I/O thread has work. Releases the lock.
   void mark_dirty(std::unique_lock<std::mutex>& lock, bool urgent);
   void run_handler();
-  bool has_available() const { return !buffer_.empty() && !is_paused_; }
+  bool has_available() const { return !buffer_.empty() && !is_paused_ && !must_rewind_; }
   bool is_ready_locked() const { return !stopped_ && (ended_ || has_available()); }
   /// Wakes the waiting threads and the poller. Requires that the lock is not held.
   void notify_ready();
@@ -182,6 +197,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::size_t buffered_messages_ = 0;
   std::uint64_t buffered_bytes_ = 0;
   std::uint64_t session_ = 0;
+  bool has_default_prefetch_;
   std::optional<PrefetchWindow> window_;
   std::uint32_t prefetch_;  // the fixed limit, which applies if there is no window
   std::optional<std::uint64_t>
@@ -195,6 +211,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   SettleCollector settled_;
   RangeSet held_;  // the tags that the application has taken and not settled
   bool is_paused_ = false;
+  bool client_keeps_order_ = false;  // as the latest frame has stated
+  bool must_rewind_ = false;
   bool dirty_ = false;  // true while acks or flow control updates wait for the I/O thread
   bool urgent_ = false;
   // When the I/O thread first saw `dirty_` set. Limits how long acks are deferred for batching.
@@ -207,6 +225,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::shared_ptr<Wakeup> descriptor_;  // null until the application asks for it
   bool descriptor_is_readable_ = false;
 
+  std::atomic_flag has_warned_;
   std::thread thread_;
 };
 

@@ -34,6 +34,7 @@ void add_range(v1::Settle* settle, const SettledRange& range) {
   tags->set_outcome(range.outcome);
   tags->set_delay_ms(range.delay_ms);
   tags->set_unseen(range.unseen);
+  if (!range.reason.empty()) tags->set_reason(range.reason);
 }
 
 v1::Request consume_request(const ConsumerCore& core) {
@@ -46,6 +47,8 @@ v1::Request consume_request(const ConsumerCore& core) {
   consume->set_exclusive(core.options().exclusive);
   to_wire(core.options().arguments, consume->mutable_arguments());
   consume->set_tag(core.options().tag);
+  consume->set_is_worker_pool(core.is_worker_pool());
+  consume->set_prefetch_is_default(core.has_default_prefetch());
   if (const auto offset = core.next_offset()) {
     (*consume->mutable_arguments())[std::string(kStreamOffset)].set_int_value(
         static_cast<std::int64_t>(*offset));
@@ -155,6 +158,7 @@ void ConsumerSet::on_subscribe_reply(std::uint64_t number, TimePoint sent_at,
   subscription.state = Subscription::State::kActive;
   ConsumerCore& core = *subscription.core;
   if (reply->consume_ok().has_offset()) core.start_at(reply->consume_ok().offset());
+  if (reply->consume_ok().prefetch_is_unlimited()) core.lift_default_prefetch();
   core.on_window_applied(subscription.sent_prefetch, now_ - sent_at);
   adjust_window(number, now_);
   if (const Done first_reply = std::exchange(subscription.first_reply, nullptr)) {
@@ -189,7 +193,8 @@ void ConsumerSet::retry_later(Subscriptions::iterator at) {
   entry.key() = ++last_number_;
   entry.mapped().core->restart(session_, last_number_);
   entry.mapped().state = Subscription::State::kBackingOff;
-  entry.mapped().is_paused = false;
+  entry.mapped().is_leaving = false;
+  entry.mapped().unanswered_pauses = 0;
   subscriptions_.insert(std::move(entry));
   set_timer(last_number_, now_ + kResubscribeBackoff);
 }
@@ -261,7 +266,8 @@ void ConsumerSet::set_prefetch(ConsumerCore& consumer, std::uint32_t messages, s
   at->second.prefetch_bytes = bytes;
   // Without a subscription, the next Consume request has the new limits.
   // Those of a paused one are sent when it resumes.
-  if (session_ == 0 || at->second.state == Subscription::State::kBackingOff || at->second.is_paused)
+  if (session_ == 0 || at->second.state == Subscription::State::kBackingOff ||
+      at->second.is_paused())
     return done->set_value({});
   submit(qos_request(at->first, messages, bytes), now + request_timeout_,
          [done](const Result<v1::Reply>& reply) {
@@ -273,7 +279,7 @@ void ConsumerSet::adjust_window(std::uint64_t number, TimePoint now) {
   const auto at = subscriptions_.find(number);
   if (at == subscriptions_.end() || at->second.state != Subscription::State::kActive) return;
   Subscription& subscription = at->second;
-  if (subscription.is_paused) return;
+  if (subscription.is_paused()) return;
   const std::optional<ConsumerCore::Window> window = subscription.core->update_window(now);
   if (!window) return;
   if (std::exchange(subscription.window_timer, window->deadline) != window->deadline &&
@@ -313,30 +319,47 @@ void ConsumerSet::on_resize_reply(std::uint64_t number, std::uint32_t size, Time
 void ConsumerSet::pause(const google::protobuf::RepeatedField<std::uint64_t>& numbers) {
   for (const std::uint64_t number : numbers) {
     const auto at = subscriptions_.find(number);
-    if (at == subscriptions_.end() || std::exchange(at->second.is_paused, true)) continue;
-    send_pause(number, at->second);
+    if (at != subscriptions_.end() && !std::exchange(at->second.is_leaving, true))
+      empty_buffer(number);
   }
 }
 
 void ConsumerSet::resume() {
   for (auto& [number, subscription] : subscriptions_) {
-    if (std::exchange(subscription.is_paused, false)) send_pause(number, subscription);
+    if (std::exchange(subscription.is_leaving, false)) resume_unless_paused(number, subscription);
   }
 }
 
-void ConsumerSet::send_pause(std::uint64_t number, Subscription& subscription) {
-  subscription.core->set_paused(subscription.is_paused);
-  subscription.sent_prefetch = subscription.core->prefetch();
+void ConsumerSet::empty_buffer(std::uint64_t number) {
+  const auto at = subscriptions_.find(number);
+  if (at == subscriptions_.end()) return;
+  Subscription& subscription = at->second;
+  subscription.core->set_paused(true);
+  ++subscription.unanswered_pauses;
   v1::Request request =
-      qos_request(number, subscription.sent_prefetch, subscription.prefetch_bytes);
-  request.mutable_qos()->set_paused(subscription.is_paused);
+      qos_request(number, subscription.core->prefetch(), subscription.prefetch_bytes);
+  request.mutable_qos()->set_paused(true);
+  // Before a resume, the deliveries that are still on their way to the router must return too.
+  request.mutable_qos()->set_reports_backlog(!subscription.is_leaving);
   // Release the buffer only after the reply, because the router sends no delivery after it. A
   // delivery that was still on its way would otherwise be newer than the released messages, and
   // could reach the application before them.
-  submit(std::move(request), now_ + request_timeout_,
-         [core = subscription.core](const Result<v1::Reply>& reply) {
-           if (reply) core->release_if_paused();
-         });
+  submit(std::move(request), TimePoint::max(), [this, number](const Result<v1::Reply>& reply) {
+    const auto paused = subscriptions_.find(number);
+    if (paused == subscriptions_.end() || paused->second.unanswered_pauses == 0) return;
+    if (!reply && reply.error().code == ErrorCode::kDisconnected) return;
+    if (reply) paused->second.core->release_if_paused();
+    --paused->second.unanswered_pauses;
+    resume_unless_paused(number, paused->second);
+  });
+}
+
+void ConsumerSet::resume_unless_paused(std::uint64_t number, Subscription& subscription) {
+  if (subscription.is_paused()) return;
+  subscription.core->set_paused(false);
+  subscription.sent_prefetch = subscription.core->prefetch();
+  submit(qos_request(number, subscription.sent_prefetch, subscription.prefetch_bytes),
+         TimePoint::max());
 }
 
 bool ConsumerSet::has_jobs() const {
@@ -371,7 +394,8 @@ void ConsumerSet::end_session(const Error& reason) {
   mailbox_->set_session(0);
   for (auto& [number, subscription] : subscriptions_) {
     subscription.core->restart(0, number);
-    subscription.is_paused = false;
+    subscription.is_leaving = false;
+    subscription.unanswered_pauses = 0;
     subscription.state = Subscription::State::kSubscribing;
     // A subscribe() call that is still waiting must be able to time out before the reconnect.
     if (subscription.first_reply) set_timer(number, subscription.deadline);
@@ -399,6 +423,7 @@ void ConsumerSet::close(const Error& reason) {
   subscriptions_.clear();
   for (auto& [number, subscription] : subscriptions) {
     if (subscription.first_reply) subscription.first_reply->set_value(reason);
+    if (reason.code != ErrorCode::kClosed) subscription.core->cancel(reason);
     subscription.core->close(reason);
   }
   polled_->close(reason);
@@ -518,7 +543,8 @@ void ConsumerSet::send_settlements(TimePoint now, LinkWriter* writer) {
     const std::optional<TimePoint> later =
         core->take_outgoing(writer == nullptr ? 0 : session_, now, all, out);
     if (later) note_deadline(*later);
-    // This must follow take_outgoing(), after which further activity marks the consumer again.
+    // These must follow take_outgoing(), after which further activity marks the consumer again.
+    if (core->must_rewind()) empty_buffer(core->number());
     adjust_window(core->number(), now);
     if (writer == nullptr) return true;
     if (!out.settled.empty()) {
@@ -541,7 +567,18 @@ void ConsumerSet::send_settle(std::uint64_t consumer, const std::vector<SettledR
   v1::ClientFrame frame;
   v1::Settle* settle = frame.mutable_settle();
   settle->set_consumer(consumer);
-  for (const SettledRange& range : ranges) add_range(settle, range);
+  // Reasons could otherwise exceed a router's smallest frame limit, 64 KiB.
+  constexpr std::size_t kMaxReasonBytesPerFrame = 32 << 10;
+  std::size_t reason_bytes = 0;
+  for (const SettledRange& range : ranges) {
+    if (reason_bytes > kMaxReasonBytesPerFrame) {
+      writer.send(frame);
+      settle->clear_settled();
+      reason_bytes = 0;
+    }
+    add_range(settle, range);
+    reason_bytes += range.reason.empty() ? 0 : range.reason.size() + 32;
+  }
   if (settled) {
     settle->set_confirm_id(++last_confirm_id_);
     unanswered_.emplace(last_confirm_id_, std::move(settled));

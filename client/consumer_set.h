@@ -91,7 +91,9 @@ class ConsumerSet final : public ConsumerOwner {
     std::uint32_t sent_prefetch = 0;
     std::uint64_t prefetch_bytes = 0;
     bool is_resizing = false;  // a Qos request for the prefetch window is in flight
-    bool is_paused = false;
+    bool is_leaving = false;   // the router has asked the client to move
+    int unanswered_pauses = 0;
+    bool is_paused() const { return is_leaving || unanswered_pauses > 0; }
     std::optional<TimePoint> window_timer;
   };
   using Subscriptions = std::map<std::uint64_t, Subscription>;  // by the consumer's number
@@ -109,8 +111,10 @@ class ConsumerSet final : public ConsumerOwner {
   /// Sends the size of a consumer's prefetch window to the broker, if it has changed.
   void adjust_window(std::uint64_t number, TimePoint now);
   void on_resize_reply(std::uint64_t number, std::uint32_t size, TimePoint sent_at, bool succeeded);
-  /// Tells the broker whether the subscription is paused, and its current limits.
-  void send_pause(std::uint64_t number, Subscription& subscription);
+  /// Stops a consumer's deliveries and releases its buffered ones. It then resumes, unless it is
+  /// leaving.
+  void empty_buffer(std::uint64_t number);
+  void resume_unless_paused(std::uint64_t number, Subscription& subscription);
   /// Returns a consumer for the deliveries that Get fetches.
   std::shared_ptr<ConsumerCore> make_polled(bool no_ack);
   /// Sends a request that applies only to the current session. `done` may be empty.

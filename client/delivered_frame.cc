@@ -7,6 +7,7 @@
 
 #include "client/consumer_core.h"
 #include "client/wire/convert.h"
+#include "common/messages/failure_reason.h"
 #include "common/text/number_format.h"
 
 namespace segue::client {
@@ -41,6 +42,7 @@ segue::Result<DeliveredFramePtr> DeliveredFrame::make(std::shared_ptr<ConsumerCo
   frame->consumer_ = std::move(consumer);
   frame->session_ = session;
   frame->first_tag_ = deliver.first_tag;
+  frame->client_keeps_order_ = deliver.client_keeps_order;
   frame->batch_ = *std::move(batch);
   frame->redelivered_ = std::move(deliver.redelivered);
   frame->delivery_count_ = std::move(deliver.delivery_count);
@@ -103,15 +105,18 @@ bool Delivery::session_ended() const {
 void Delivery::ack() const {
   frame_->consumer().settle(frame_->session(), {tag(), tag(), v1::OUTCOME_ACK});
 }
-void Delivery::reject() const {
-  frame_->consumer().settle(frame_->session(), {tag(), tag(), v1::OUTCOME_REJECT});
+void Delivery::reject(std::string_view reason) const {
+  frame_->consumer().settle(frame_->session(),
+                            {tag(), tag(), v1::OUTCOME_REJECT, 0, false, failure_reason(reason)});
 }
-void Delivery::requeue() const {
-  frame_->consumer().settle(frame_->session(), {tag(), tag(), v1::OUTCOME_REQUEUE});
+void Delivery::requeue(std::string_view reason) const {
+  requeue(std::chrono::milliseconds(0), reason);
 }
-void Delivery::requeue(std::chrono::milliseconds delay) const {
+void Delivery::requeue(std::chrono::milliseconds delay, std::string_view reason) const {
   const auto ms = static_cast<std::uint64_t>(std::max<std::int64_t>(delay.count(), 0));
-  frame_->consumer().settle(frame_->session(), {tag(), tag(), v1::OUTCOME_REQUEUE, ms});
+  if (ms > 0 && offset()) frame_->consumer().warn_of_ignored_delay();
+  frame_->consumer().settle(frame_->session(),
+                            {tag(), tag(), v1::OUTCOME_REQUEUE, ms, false, failure_reason(reason)});
 }
 void Delivery::release() const {
   frame_->consumer().settle(frame_->session(), {tag(), tag(), v1::OUTCOME_RELEASE});

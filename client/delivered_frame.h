@@ -29,6 +29,8 @@ class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
   std::uint64_t body_bytes() const { return batch_->bodies().size(); }
   std::uint64_t first_tag() const { return first_tag_; }
   std::uint64_t last_tag() const { return first_tag_ + count() - 1; }
+  /// See v1::DeliveryBatch.
+  bool client_keeps_order() const { return client_keeps_order_; }
   std::uint64_t session() const { return session_; }
   ConsumerCore& consumer() const { return *consumer_; }
 
@@ -57,6 +59,7 @@ class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
   std::shared_ptr<ConsumerCore> consumer_;
   std::uint64_t session_ = 0;
   std::uint64_t first_tag_ = 0;
+  bool client_keeps_order_ = false;
   MessageBatchPtr batch_;
   std::vector<std::uint32_t> redelivered_;
   std::vector<std::uint32_t> delivery_count_;

@@ -7,7 +7,9 @@
 
 #include "client/wire/convert.h"
 #include "client/wire/frame_writer.h"
+#include "client/wire/header_writer.h"
 #include "common/base/check.h"
+#include "common/base/utf8.h"
 
 namespace segue::client {
 
@@ -210,20 +212,48 @@ void PublishSender::settle_range(std::uint64_t first, std::uint64_t last,
   }
 }
 
+void PublishSender::settle_unroutable(SeqRange seqs, Settlement& settlement) {
+  seqs.last = std::min(seqs.last, sent_through_);
+  for (std::uint64_t first = std::max(seqs.first, settled_below()); first <= seqs.last;) {
+    auto at = batches_.upper_bound(first);
+    if (at == batches_.begin() || std::prev(at)->second->last_seq() < first) {
+      first = at == batches_.end() ? kUnlimited : at->first;  // skips the settled batches
+      continue;
+    }
+    PublishBatch& batch = *std::prev(at)->second;
+    const auto header_of = [&](std::uint64_t seq) {
+      return batch.header(static_cast<std::uint32_t>(seq - batch.first_seq()));
+    };
+    SeqRange same{first, first};
+    while (same.last < std::min(seqs.last, batch.last_seq()) &&
+           header_of(same.last + 1).data() == header_of(first).data())
+      ++same.last;
+    if (const std::optional<std::string> queue = required_queue(header_of(first))) {
+      std::vector<SeqRange> newly;
+      settle_in(batch, same, newly, settlement);
+      const Error error{
+          ErrorCode::kNoRoute, *queue,
+          fmt::format("queue {} does not exist; declare it first", in_quotes(*queue))};
+      for (const SeqRange& range : newly) settlement.rejected.push_back({range, error, {}});
+    } else if (!settlement.unroutable.empty() && settlement.unroutable.back().last + 1 == first) {
+      settlement.unroutable.back().last = same.last;
+    } else {
+      settlement.unroutable.push_back(same);
+    }
+    first = same.last + 1;
+  }
+}
+
 void PublishSender::on_confirm(const v1::Confirm& confirm) {
   if (confirm.granted_bytes() != 0) grant(confirm.granted_bytes());
   Settlement settlement;
   settlement.durability = from_wire(confirm.durability());
+  for (const v1::Range& range : confirm.unroutable())
+    settle_unroutable({range.first(), range.last()}, settlement);
   for (const v1::Range& range : confirm.confirmed()) {
     settle_range(range.first(), range.last(), settlement.confirmed, settlement);
   }
-  if (!settlement.confirmed.empty()) {
-    for (const v1::Range& range : confirm.unroutable()) {
-      if (range.first() <= range.last()) {
-        settlement.unroutable.push_back({range.first(), range.last()});
-      }
-    }
-  }
+  if (settlement.confirmed.empty()) settlement.unroutable.clear();
   std::vector<SeqRange> newly;
   for (const v1::Rejected& rejected : confirm.rejected()) {
     newly.clear();

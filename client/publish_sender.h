@@ -65,6 +65,8 @@ class PublishSender {
   /// never sent. Appends the ranges that were not already marked to `newly`.
   void settle_range(std::uint64_t first, std::uint64_t last, std::vector<SeqRange>& newly,
                     Settlement& settlement);
+  /// Rejects the unroutable messages in `seqs` whose queue must exist, and records the others.
+  void settle_unroutable(SeqRange seqs, Settlement& settlement);
   void settle_in(PublishBatch& batch, SeqRange range, std::vector<SeqRange>& newly,
                  Settlement& settlement);
 

@@ -25,10 +25,6 @@ constexpr std::size_t kSingleBytes = 64 << 10;
 // Caps the initial buffer size. Larger batches grow their buffer.
 constexpr std::size_t kLargestBuffer = std::size_t{1} << 20;
 
-Error closed_error() {
-  return Error{ErrorCode::kClosed, {}, "the connection is closed"};
-}
-
 }  // namespace
 
 PublishWindow::PublishWindow(const ConnectionOptions& options, std::function<void()> wake)
@@ -87,7 +83,7 @@ bool PublishWindow::is_quarter_free() const {
 }
 
 Status PublishWindow::wait_for_room(Lock& lock, std::size_t body_bytes, bool may_wait) {
-  if (refusing_) return closed_error();
+  if (refusing_) return refusal_;
   if (Status fits = check_size(body_bytes); !fits) return fits;
   if (has_room(body_bytes)) return {};
   const auto full = [&](std::string_view waited) {
@@ -111,7 +107,7 @@ Status PublishWindow::wait_for_room(Lock& lock, std::size_t body_bytes, bool may
   const bool room = room_.wait_for(lock, options_.full_timeout,
                                    [&] { return refusing_ || has_room(body_bytes); });
   --publishers_waiting_;
-  if (refusing_) return closed_error();
+  if (refusing_) return refusal_;
   if (!room) return full(fmt::format(" after {} ms", options_.full_timeout.count()));
   return {};
 }
@@ -316,12 +312,13 @@ Status PublishWindow::wait_before_close(std::chrono::milliseconds timeout) {
   return {};
 }
 
-void PublishWindow::close() {
+void PublishWindow::close(const Error& reason) {
   std::map<std::uint64_t, OnSettled> callbacks;
   {
     const std::lock_guard lock(mutex_);
     refusing_ = true;
     closed_ = true;
+    refusal_ = reason;
     callbacks.swap(callbacks_);
   }
   room_.notify_all();

@@ -65,8 +65,9 @@ class PublishWindow {
 
   /// Makes blocked and future publish() calls fail with CLOSED.
   void refuse_publishes();
-  /// Fails all waits for confirms with CLOSED. Called when the I/O thread exits.
-  void close();
+  /// Fails all waits for confirms with CLOSED. Later publishes fail with `reason`. Called when the
+  /// I/O thread exits.
+  void close(const Error& reason);
 
   // ---- I/O thread
 
@@ -131,6 +132,7 @@ class PublishWindow {
   std::size_t publishers_waiting_ = 0;
   bool flush_requested_ = false;
   bool refusing_ = false;
+  Error refusal_{ErrorCode::kClosed, {}, "the connection is closed"};
   bool closed_ = false;
   RejectionTracker rejections_;
   std::map<std::uint64_t, OnSettled> callbacks_;

@@ -3,10 +3,46 @@
 #include <string>
 #include <utility>
 
+#include <array>
+#include <utility>
+
 #include "client/admin_calls.h"
 #include "client/connection_core.h"
 
 namespace segue::client {
+
+namespace {
+
+/// Returns an AMQP 0-9-1 property list that has only the correlation id of `list`, or else "".
+std::string only_correlation_id(std::string_view list) {
+  // The flag of each property up to the correlation id, and the size of its length field.
+  constexpr std::array<std::pair<unsigned, std::size_t>, 6> kProperties = {
+      {{0x80, 1}, {0x40, 1}, {0x20, 4}, {0x10, 0}, {0x08, 0}, {0x04, 1}}};
+  if (list.size() < 2 || (list[0] & 0x04) == 0) return {};
+  std::size_t start = 2;
+  std::size_t end = 2;
+  for (const auto& [flag, width] : kProperties) {
+    if ((static_cast<unsigned char>(list[0]) & flag) == 0) continue;
+    std::size_t size = width == 0 ? 1 : 0;
+    for (const char byte : list.substr(end, width))
+      size = size << 8U | static_cast<unsigned char>(byte);
+    start = std::exchange(end, end + width + size);
+    if (end > list.size()) return {};
+  }
+  return std::string("\x04\x00", 2).append(list.substr(start, end - start));
+}
+
+/// An id that is not text is in `amqp_encoding` if it comes from AMQP 0-9-1, and otherwise in a
+/// header.
+void copy_correlation_id(const Properties& request, Properties& reply) {
+  reply.correlation_id = request.correlation_id;
+  if (!request.correlation_id.empty()) return;
+  reply.amqp_encoding = only_correlation_id(request.amqp_encoding);
+  if (const auto id = request.headers.find("x-correlation-id"); id != request.headers.end())
+    reply.headers.insert(*id);
+}
+
+}  // namespace
 
 Result<Requester> Requester::open(Connection& connection) {
   ConsumerOptions options;
@@ -54,7 +90,8 @@ Result<std::uint64_t> reply(Connection& connection, const Delivery& request,
     return Error{ErrorCode::kInvalidArgument, {}, "the request has no reply_to property"};
   }
   Message message = Message::to_queue(request_properties.reply_to, std::string(body));
-  message.header.properties.correlation_id = request_properties.correlation_id;
+  message.header.may_be_unroutable = true;  // the requester may have left
+  copy_correlation_id(request_properties, message.header.properties);
   return connection.publisher().publish(std::move(message));
 }
 

@@ -5,12 +5,25 @@
 
 #include "client/wire/convert.h"
 #include "client/wire/frame_reader.h"
+#include "common/base/utf8.h"
+#include "common/process/regular_file.h"
 
 namespace segue::client {
 
 namespace {
 
 constexpr std::uint32_t kProtocolVersion = 1;
+
+segue::Result<std::string> read_password(const std::string& path) {
+  constexpr std::size_t kMaxFileBytes = 64 << 10;
+  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
+  SEGUE_ASSIGN_OR_RETURN(text, read_regular_file(path, kMaxFileBytes));
+  if (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
+  text.resize(std::min(text.find_first_of("\r\n"), text.size()));
+  if (text.empty() || !is_utf8(text) || text.find('\0') != std::string::npos)
+    return segue::Status(Code::kInvalidConfig, "it must start with a password in UTF-8");
+  return std::move(text);
+}
 
 }  // namespace
 
@@ -35,6 +48,14 @@ void Session::begin(RouterTransport& transport, std::uint64_t epoch, TimePoint n
   } catch (const std::exception& error) {
     return fail(ErrorCode::kDisconnected,
                 std::string("the token function failed: ") + error.what());
+  }
+  if (!options_.password_file.empty()) {
+    const segue::Result<std::string> password = read_password(options_.password_file);
+    refused_ = !password;
+    if (refused_)
+      return fail(ErrorCode::kInvalidArgument,
+                  "password_file " + options_.password_file + ": " + password.status().message());
+    hello->set_password(*password);
   }
   hello->set_catalog_index(parts_.requests.catalog_index());
   hello->set_heartbeat_ms(static_cast<std::uint32_t>(options_.heartbeat.count()));

@@ -10,7 +10,8 @@ namespace {
 /// Returns true if `next` directly follows `range`, and settles its tags in the same way.
 bool continues(const SettledRange& range, const SettledRange& next) {
   return range.last + 1 == next.first && range.outcome == next.outcome &&
-         range.delay_ms == next.delay_ms && range.unseen == next.unseen;
+         range.delay_ms == next.delay_ms && range.unseen == next.unseen &&
+         range.reason == next.reason;
 }
 
 }  // namespace

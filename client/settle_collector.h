@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "segue/v1/client.pb.h"
@@ -14,6 +15,7 @@ struct SettledRange {
   v1::Outcome outcome = v1::OUTCOME_ACK;
   std::uint64_t delay_ms = 0;  // redelivery delay for a requeue
   bool unseen = false;         // marks the release of messages that the application never had
+  std::string reason = {};
   bool operator==(const SettledRange&) const = default;
 };
 

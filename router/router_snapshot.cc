@@ -66,7 +66,7 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
       .add(delivery.consumer_count());
   report_
       .gauge("segue_router_stalled_consumers",
-             "Consumers that have held messages for a minute without settling any.")
+             "Consumers that have not settled their oldest delivery for a minute.")
       .add(stalled_consumers);
   report_.counter("segue_router_shed_sessions_total", "Sessions closed for lack of memory.")
       .add(memory.shed_sessions());

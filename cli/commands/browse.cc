@@ -11,7 +11,6 @@
 #include "cli/messages/ndjson.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
-#include "client/wire/convert.h"
 #include "common/messages/redrive.h"
 #include "common/text/time_text.h"
 
@@ -24,26 +23,26 @@ constexpr const char* kBrowseDescription =
     "Includes unacknowledged messages, and may include messages published while the command "
     "runs.\n\n"
     "Each message takes two lines. The first shows its position in the queue, exchange, routing "
-    "key, size, due time (with --delayed) and properties. The second shows the body, with "
+    "key, size, state (ready, unsettled or backoff), delivery count, due time (with --delayed) and "
+    "properties. The second shows the body, with "
     "unprintable bytes escaped as \\xNN. A dead letter has a line with its cause in between. "
     "--ndjson uses the format of `segue consume --ndjson` and "
-    "adds the \"position\" and the due time (\"due_ms\", in Unix milliseconds).\n\n"
+    "adds the \"position\", the \"state\" and the due time (\"due_ms\", in Unix milliseconds).\n\n"
     "Exits with 3 if no message matches, and with 1 if some messages are corrupt on disk.\n\n"
     "Examples:\n"
     "  segue browse orders --count 10\n"
     "  segue browse reminders --delayed    # positions for `segue queue cancel-delayed`\n"
     "  segue browse orders-dlq --filter reason=rejected --filter header.tenant=acme\n"
+    "  segue browse orders-dlq --filter error=TimeoutError\n"
     "  segue browse orders --ndjson | jq -r .properties.message_id\n";
 
 /// Returns a line about the message's last dead-lettering, or "".
 std::string death_line(const client::Properties& properties) {
-  if (!properties.headers.contains("x-death")) return "";
-  v1::Properties wire;
-  client::to_wire(properties.headers, wire.mutable_headers());
-  const std::optional<LastDeath> death = last_death_of(wire);
+  const std::optional<LastDeath> death = last_death_in(properties);
   if (!death) return "";
-  return fmt::format("  dead-lettered by queue {} at {}: {}\n", printable(death->queue),
-                     local_time(death->time_ms), printable(death->reason));
+  return fmt::format("  dead-lettered by queue {} at {}: {}{}{}\n", printable(death->queue),
+                     local_time(death->time_ms), printable(death->reason),
+                     death->error.empty() ? "" : ": ", printable(death->error));
 }
 
 class BrowseCommand final : public SessionCommand {
@@ -92,7 +91,8 @@ class BrowseCommand final : public SessionCommand {
     const client::MessageHeader& header = entry.message.header;
     if (ndjson_) {
       BrowsedMessage message{entry.position, header.exchange,           header.routing_key,
-                             std::nullopt,   entry.message.body.size(), entry.due_ms};
+                             std::nullopt,   entry.message.body.size(), entry.due_ms,
+                             entry.state,    entry.delivery_count};
       if (!headers_only_) message.body = entry.message.body;
       return browsed_line(queue_, message, header.properties);
     }
@@ -100,6 +100,8 @@ class BrowseCommand final : public SessionCommand {
     if (!header.exchange.empty()) text += "  exchange " + printable(header.exchange);
     text += "  key " + printable(header.routing_key);
     text += fmt::format("  {} B", entry.message.body.size());
+    if (!entry.state.empty())
+      text += fmt::format("  {}  delivery count {}", entry.state, entry.delivery_count);
     if (entry.due_ms) append_time(text += "  due ", *entry.due_ms);
     if (!(header.properties == client::Properties())) {
       text += "  " + properties_text(header.properties);

@@ -302,6 +302,7 @@ class QueueShow final : public SessionCommand {
       table.add({"dead-lettered", discards_of(queue, &v1::DiscardCount::dead_lettered)});
       table.add({"in the dedupe window", grouped(queue.dedupe_entries())});
       table.add({"assigned groups", grouped(queue.groups())});
+      if (queue.strict_order()) table.add({"order", "strict"});
     } else {
       table.add({"counts", queue.partitions().empty()
                                ? fmt::format("unknown: node {} does not answer", queue.node())

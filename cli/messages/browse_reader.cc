@@ -18,6 +18,9 @@ client::Result<std::vector<BrowseReader::Entry>> BrowseReader::next() {
       entry.position = page->positions[i];
       entry.message = std::move(page->messages[i]);
       if (!page->due_ms.empty()) entry.due_ms = page->due_ms[i];
+      if (page->states.empty()) continue;
+      entry.state = page->states[i];
+      entry.delivery_count = page->delivery_counts[i];
     }
     if (!entries.empty()) return entries;
   }

@@ -22,6 +22,8 @@ class BrowseReader {
     std::uint64_t position = 0;
     client::Message message;
     std::optional<std::int64_t> due_ms;  // the Unix time at which a delayed message becomes due
+    std::string_view state;              // see client::Admin::BrowsePage
+    std::uint32_t delivery_count = 0;
   };
   /// Returns the next page, or an empty vector at the end of the queue.
   client::Result<std::vector<Entry>> next();

@@ -9,6 +9,7 @@
 
 #include "cli/messages/field_values.h"
 #include "cli/terminal/table_output.h"
+#include "client/wire/convert.h"
 #include "common/names/mqtt_topics.h"
 #include "segue/v1/types.pb.h"
 
@@ -16,10 +17,10 @@ namespace segue::cli {
 
 namespace {
 
-constexpr std::array<std::string_view, 13> kFields = {
+constexpr std::array<std::string_view, 14> kFields = {
     "exchange",       "routing-key", "reason",     "content-type", "content-encoding",
     "correlation-id", "reply-to",    "message-id", "group-id",     "type",
-    "user-id",        "app-id",      "priority"};
+    "user-id",        "app-id",      "priority",   "error"};
 
 std::string known_fields() {
   std::string names = "header.NAME";
@@ -59,14 +60,23 @@ std::string text_of(const client::Value& value) {
 
 }  // namespace
 
+std::optional<LastDeath> last_death_in(const client::Properties& properties) {
+  if (!properties.headers.contains("x-death")) return std::nullopt;
+  v1::Properties wire;
+  client::to_wire(properties.headers, wire.mutable_headers());
+  return last_death_of(wire);
+}
+
 const char* const kFilterHelp =
     "Filter expressions (a message must match every --filter):\n"
     "  header.NAME, !header.NAME               the header is present, or absent\n"
     "  header.NAME=VALUE, header.NAME!=VALUE   compare a header\n"
     "  FIELD=VALUE, FIELD!=VALUE               compare a field\n"
     "FIELD is exchange, routing-key, reason (x-first-death-reason), content-type, "
-    "content-encoding, correlation-id, reply-to, message-id, group-id, type, user-id, app-id or "
-    "priority. NAME and VALUE may be double-quoted. A quoted VALUE matches only strings; an "
+    "content-encoding, correlation-id, reply-to, message-id, group-id, type, user-id, app-id, "
+    "priority or error. The error is the reason that a consumer gave for a dead letter, and only "
+    "has to contain VALUE. NAME and VALUE may be double-quoted. A quoted VALUE matches only "
+    "strings; an "
     "unquoted 3 also matches the number.\n";
 
 /// Reads one expression from left to right.
@@ -161,6 +171,12 @@ Status MessageFilter::add(std::string_view expression) {
 
 bool MessageFilter::satisfies(const Condition& condition, std::string_view exchange,
                               std::string_view routing_key, const client::Properties& properties) {
+  if (condition.field == "error") {
+    const std::string error = last_death_in(properties).value_or(LastDeath()).error;
+    const bool same =
+        condition.value.empty() ? error.empty() : error.find(condition.value) != std::string::npos;
+    return same != condition.negated;
+  }
   if (condition.field != "header" && condition.field != "reason") {
     const bool same =
         text_of(condition.field, exchange, routing_key, properties) == condition.value ||

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "common/messages/redrive.h"
 #include "segue/message.h"
 
 namespace segue::cli {
@@ -38,6 +39,9 @@ class MessageFilter {
 
   std::vector<Condition> conditions_;
 };
+
+/// Returns nullopt for a message that was never dead-lettered.
+std::optional<LastDeath> last_death_in(const client::Properties& properties);
 
 /// The description of the filter syntax in --help.
 extern const char* const kFilterHelp;

@@ -280,7 +280,7 @@ void MessageMover::note_outcome(const Outcome& outcome) {
   if (moved) {
     ++counts_.moved;
     ++counts_.destinations[outcome.destination];
-  } else if (outcome.result) {
+  } else if (outcome.result || outcome.result.error().code == client::ErrorCode::kNoRoute) {
     ++counts_.unroutable;
   } else {
     ++counts_.refused;

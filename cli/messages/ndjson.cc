@@ -124,7 +124,7 @@ Status read_member(client::Message& to, const std::string& name, const JsonValue
     return Status::ok();
   }
   for (const std::string_view ignored : {"queue", "redelivered", "delivery_count", "offset",
-                                         "position", "due_ms", "payload_bytes"}) {
+                                         "position", "due_ms", "state", "payload_bytes"}) {
     if (name == ignored) return Status::ok();
   }
   return wrong_line(
@@ -222,6 +222,8 @@ std::string browsed_line(const std::string& queue, const BrowsedMessage& message
     write_properties(json, properties, Delay::kShown);
   }
   if (message.due_ms) json.field("due_ms", *message.due_ms);
+  if (!message.state.empty())
+    json.field("state", message.state).field("delivery_count", message.delivery_count);
   json.field("payload_bytes", message.body_bytes);
   if (message.body) write_body(json, *message.body);
   json.end_object();

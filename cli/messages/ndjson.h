@@ -46,9 +46,11 @@ struct BrowsedMessage {
   std::optional<std::string_view> body;
   std::uint64_t body_bytes = 0;
   std::optional<std::int64_t> due_ms;  // the Unix time at which a delayed message becomes due
+  std::string_view state = {};         // empty omits it and the delivery count
+  std::uint64_t delivery_count = 0;
 };
 /// Formats a message as a JSON line for `segue browse`. The line adds the fields "position",
-/// "due_ms" and "payload_bytes", which `segue publish --ndjson` ignores.
+/// "due_ms", "state" and "payload_bytes", which `segue publish --ndjson` ignores.
 std::string browsed_line(const std::string& queue, const BrowsedMessage& message,
                          const client::Properties& properties);
 /// Formats the properties that are set as a JSON object.

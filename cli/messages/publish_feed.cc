@@ -39,6 +39,11 @@ void PublishFeed::on_confirm(const client::ConfirmEvent& event) {
   counts_.confirmed += total(event.confirmed);
   counts_.unroutable += total(event.unroutable);
   for (const client::Rejection& rejection : event.rejected) {
+    if (rejection.error.code == client::ErrorCode::kNoRoute) {
+      counts_.confirmed += rejection.seqs.count();
+      counts_.unroutable += rejection.seqs.count();
+      continue;
+    }
     counts_.rejected += rejection.seqs.count();
     if (!counts_.reason.empty()) continue;
     counts_.reason = rejection.error.to_string();

@@ -38,6 +38,12 @@ class ReconnectPolicy {
   void session_ended(Duration uptime);
   /// Reports that the router has asked the client to move. The next router is tried at once.
   void session_moved() { tried_ = rounds_ = 0; }
+  /// Reports a refused login. Returns true once logins have been refused for two minutes.
+  bool gives_up_after_refusal(TimePoint now) {
+    refused_since_ = std::min(refused_since_, now);
+    return now - refused_since_ >= std::chrono::minutes(2);
+  }
+  void login_accepted() { refused_since_ = TimePoint::max(); }
   /// Returns the backoff level. It rises by one after each round in which all routers failed, and
   /// after each session shorter than a second. A longer session resets it to 0.
   std::size_t rounds() const { return rounds_; }
@@ -52,6 +58,7 @@ class ReconnectPolicy {
   std::size_t tried_ = 0;  // number of routers tried since the last backoff
   std::size_t rounds_ = 0;
   bool backoff_due_ = false;
+  TimePoint refused_since_ = TimePoint::max();
 };
 
 }  // namespace segue::client

@@ -71,6 +71,10 @@ bool read_batch(const SharedBytes& bytes, IncomingDeliver& deliver) {
       ok = reader.read(part) && read_numbers(part, deliver.delivery_count);
     } else if (tag == bytes_tag(v1::DeliveryBatch::kOffsetsFieldNumber)) {
       ok = reader.read(part) && read_numbers(part, deliver.offsets);
+    } else if (tag == varint_tag(v1::DeliveryBatch::kClientKeepsOrderFieldNumber)) {
+      std::uint64_t flag = 0;
+      ok = reader.read(flag);
+      deliver.client_keeps_order = flag != 0;
     } else {
       ok = reader.skip(tag);
     }

@@ -17,6 +17,7 @@ struct IncomingDeliver {
   std::vector<std::uint32_t> redelivered;
   std::vector<std::uint32_t> delivery_count;
   std::vector<std::uint64_t> offsets;
+  bool client_keeps_order = false;
 };
 
 /// A frame from a router. Its content is in `deliver` if `is_deliver` is set, otherwise in `frame`.

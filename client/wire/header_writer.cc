@@ -7,6 +7,7 @@
 #include "client/wire/convert.h"
 #include "common/base/utf8.h"
 #include "common/messages/wire_write.h"
+#include "common/names/reply_queue.h"
 
 namespace segue::client {
 
@@ -25,6 +26,8 @@ class HeaderWriter {
     out_.reserve(kTypicalHeaderBytes);
     name(Header::kExchangeFieldNumber, "exchange", header.exchange);
     name(Header::kRoutingKeyFieldNumber, "routing key", header.routing_key);
+    // This explicit 0 is a mark for required_queue(). It means nothing to the broker.
+    if (header.may_be_unroutable) wire::append_number(out_, Header::kMandatoryFieldNumber, 0);
     number(Header::kMandatoryFieldNumber, header.mandatory ? 1 : 0);
     const std::size_t routing_bytes = out_.size();
     bool has_properties = false;
@@ -172,6 +175,16 @@ std::string serialize_value(const Value& value) {
 
 bool to_wire(const MessageHeader& header, v1::MessageHeader* wire) {
   return wire->ParseFromString(HeaderWriter().write(header));
+}
+
+std::optional<std::string> required_queue(std::string_view header) {
+  v1::MessageHeader parsed;
+  if (!parsed.ParseFromArray(header.data(), static_cast<int>(header.size()))) return std::nullopt;
+  if (!parsed.exchange().empty() || addressed_queue(parsed.routing_key()).starts_with("amq.gen-"))
+    return std::nullopt;
+  const MessageHeader optional{"", parsed.routing_key(), false, {}, /*may_be_unroutable=*/true};
+  if (header.starts_with(HeaderWriter().write(optional))) return std::nullopt;
+  return parsed.routing_key();
 }
 
 }  // namespace segue::client

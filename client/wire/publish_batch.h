@@ -51,6 +51,11 @@ class PublishBatch {
   }
   /// Returns the distinct headers, serialized as the `headers` field of a MessageBatch.
   const std::string& headers() const { return headers_; }
+  /// Returns the serialized header of one message.
+  std::string_view header(std::uint32_t message) const {
+    const Span span = header_spans_[header_index_.empty() ? 0 : header_index_[message]];
+    return std::string_view(headers_).substr(span.offset, span.size);
+  }
   std::size_t header_count() const { return header_spans_.size(); }
   /// Returns the number of each message's header. Empty if all messages share one header.
   const std::vector<std::uint32_t>& header_index() const { return header_index_; }

@@ -116,7 +116,8 @@ std::optional<LastDeath> last_death_of(const v1::Properties& properties) {
     return std::nullopt;
   HeaderMap entry = deaths->second.array_value().values(0).table_value().fields();
   return LastDeath{entry["queue"].string_value(), entry["reason"].string_value(),
-                   entry["time"].timestamp_ms(), entry["count"].int_value()};
+                   entry["time"].timestamp_ms(), entry["count"].int_value(),
+                   entry["error"].string_value()};
 }
 
 std::optional<v1::MessageHeader> redriven(const RedrivePlan& plan,

@@ -38,6 +38,7 @@ struct LastDeath {
   std::string reason;        // "rejected", "expired", "maxlen" or "delivery_limit"
   std::int64_t time_ms = 0;  // of the first death in that queue for that reason
   std::int64_t count = 1;
+  std::string error = {};  // the last reason that a consumer has given
 };
 
 /// Returns nullopt for a message that was never dead-lettered.

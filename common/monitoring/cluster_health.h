@@ -93,7 +93,8 @@ std::string version_problem(const v1::ClusterStatusOk& cluster);
 
 // ---- consumers
 
-/// A consumer counts as stalled once it has held messages for this long without settling any.
+/// A consumer counts as stalled once its oldest unsettled delivery has stayed the same for this
+/// long.
 inline constexpr std::uint64_t kStalledConsumerMs = 60'000;
 /// A delivery or upload that has waited this long for a router's memory raises an alarm.
 inline constexpr std::uint64_t kLongMemoryWaitMs = 30'000;

@@ -189,6 +189,7 @@ bool LaneMessages::save(v1::QueueState& state) const {
     saved.set_first_number(range->first_number);
     saved.set_reason(range->reason);
     saved.set_time_ms(range->time_ms);
+    saved.set_error(range->error);
   }
   state.set_dead_transient_id(dead().transient_id());
   return true;
@@ -221,7 +222,8 @@ void LaneMessages::restore(const v1::QueueState& state) {
     apply_dead({{saved.first_sequence(), saved.last_sequence()},
                 saved.first_number(),
                 saved.reason(),
-                saved.time_ms()});
+                saved.time_ms(),
+                saved.error()});
   }
   set_dead_transient_id(state.dead_transient_id());
   for (const v1::RestingRange& saved : state.resting()) {
@@ -819,10 +821,13 @@ std::optional<NumberRange> LaneMessages::first_present(NumberRange range,
 }
 
 bool LaneMessages::is_ready(Sequence sequence, const storage::MessageStore& disk) const {
-  return !find_waiting({sequence.value, sequence.value}, disk).empty() &&
-         (sequence >= cursor_ || sets_->requeued.contains(sequence.value) ||
-          sets_->back.messages().contains(sequence.value) ||
-          deferred().messages().contains(sequence.value));
+  return !find_waiting({sequence.value, sequence.value}, disk).empty() && !is_delivered(sequence);
+}
+
+bool LaneMessages::is_delivered(Sequence sequence) const {
+  return sequence < cursor_ && !sets_->requeued.contains(sequence.value) &&
+         !sets_->back.messages().contains(sequence.value) &&
+         !deferred().messages().contains(sequence.value) && !is_in_backoff(sequence);
 }
 
 std::optional<NumberRange> LaneMessages::first_unsettled(NumberRange range,

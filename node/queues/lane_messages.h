@@ -283,6 +283,9 @@ class LaneMessages {
   void take_delayed(const std::vector<NumberRange>& ranges);
   /// Returns true if the message is in the lane, and could be delivered now.
   bool is_ready(Sequence sequence, const storage::MessageStore& disk) const;
+  /// Returns true if the message has been delivered, and has not returned. Requires that it has not
+  /// been removed.
+  bool is_delivered(Sequence sequence) const;
   /// Returns the delayed messages in `range` that have been neither enqueued nor cancelled yet.
   std::vector<NumberRange> find_waiting(NumberRange range, const storage::MessageStore& disk) const;
   bool is_unavailable(Sequence sequence) const;

@@ -21,6 +21,12 @@ constexpr int kMaxExpiredPerDelivery = 1000;
 constexpr int kMaxDeferredRunsPerDelivery = 64;
 constexpr std::uint32_t kDeferredRunMessages = 256;
 
+/// While a lane has more ranges of dead letters than this, new ones are stored without a consumer's
+/// reason. That bounds the memory while a dead-letter target is down.
+constexpr std::size_t kMaxDeadRangesWithErrors = 20'000;
+
+constexpr RetryBackoff kWorkerBackoff{.min_ms = 1000, .max_ms = 60'000, .factor = 2};
+
 /// This many acks are worth a write of their own.
 constexpr std::uint64_t kMaxWaitingAcks = 256;
 
@@ -106,6 +112,7 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
     count_dropped(lane, counted, sequences.count());
     tracer.on_discarded(lane, sequences, counted, clock.wall_ms);
   }
+  failure_reasons_.erase(lane.messages.id(), sequences);
   log_removal(lane, sequences, reason == RemovalReason::kAcked);
 }
 
@@ -174,18 +181,29 @@ void ShardSettler::count_dropped(const Lane& lane, DiscardReason reason, std::ui
 }
 
 void ShardSettler::dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason) {
-  if (!lane.logged()) {
-    lane.messages.apply_dead(
-        {sequences, lane.messages.proposed().next_dead_number, reason, context_.clock.wall_ms});
-    context_.queues.note_dead(lane);
-    return;
+  LaneMessages& messages = lane.messages;
+  for (NumberRange rest = sequences; rest.first <= rest.last;) {
+    FailureReasons::Entry part = failure_reasons_.first_of(messages.id(), rest);
+    rest.first = part.sequences.last + 1;
+    if (messages.dead().ranges() > kMaxDeadRangesWithErrors) part.reason.clear();
+    if (!lane.logged()) {
+      messages.apply_dead({part.sequences, messages.proposed().next_dead_number, reason,
+                           context_.clock.wall_ms, std::move(part.reason)});
+      context_.queues.note_dead(lane);
+      continue;
+    }
+    messages.add_dying(part.sequences);
+    // Only the newest batch for this reason may grow, or the dead letters would change their order.
+    auto dead = std::find_if(dead_.rbegin(), dead_.rend(),
+                             [&](const DeadBatch& batch) { return batch.reason == reason; });
+    if (dead == dead_.rend() || dead->error != part.reason) {
+      dead_.push_back({reason, std::move(part.reason), {}});
+      dead = dead_.rbegin();
+    }
+    dead->messages.add(messages.id(), part.sequences);
+    schedule_flush();
   }
-  lane.messages.add_dying(sequences);
-  auto dead = std::find_if(dead_.begin(), dead_.end(),
-                           [&](const DeadBatch& batch) { return batch.reason == reason; });
-  if (dead == dead_.end()) dead = dead_.insert(dead_.end(), {reason, {}});
-  dead->messages.add(lane.messages.id(), sequences);
-  schedule_flush();
+  failure_reasons_.erase(messages.id(), sequences);
 }
 
 LaneMessages::Next ShardSettler::next(Lane& lane, std::uint32_t max_count) {
@@ -251,14 +269,17 @@ void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
 }
 
 void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms,
-                           bool requested) {
-  const auto requeue_part = [&](NumberRange part) { requeue(lane, part, backoff_ms, requested); };
+                           RequeueCause cause) {
+  const auto requeue_part = [&](NumberRange part) { requeue(lane, part, backoff_ms, cause); };
   if (lane.last_values && split_at_replaced(lane, sequences, requeue_part)) return;
   const auto& limit = lane.queue_settings().delivery_limit;
-  const RetryBackoff& retry = *lane.queue_settings().retry;
+  const RetryBackoff& own = *lane.queue_settings().retry;
+  const RetryBackoff& retry =
+      cause == RequeueCause::kWorkerFailed && !own.any() ? kWorkerBackoff : own;
   const bool backs_off = backoff_ms == 0 && retry.any();
   // Messages at the back let newer ones pass, so nothing else would limit their ranges.
-  const bool at_back = requested && lane.queue_settings().requeues_at_back &&
+  const bool at_back = cause == RequeueCause::kRequested &&
+                       lane.queue_settings().requeues_at_back &&
                        lane.messages.ranges_at_back() < context_.memory.shares().max_ranges();
   if (!limit && !backs_off) return requeue_range(lane, sequences, backoff_ms, at_back);
   const auto count_at = [&](std::uint64_t sequence) {
@@ -268,7 +289,7 @@ void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backo
     const std::uint32_t count = count_at(at);
     std::uint64_t end = at + 1;
     while (end <= sequences.last && count_at(end) == count) ++end;
-    if (limit && count >= *limit) {
+    if (limit && count >= *limit && cause != RequeueCause::kSpared) {
       lane.messages.stats().settled += end - at;
       remove(lane, {at, end - 1}, RemovalReason::kDeliveryLimit);
     } else {
@@ -333,6 +354,7 @@ void ShardSettler::propose_dead(DeadBatch& dead) {
   for (auto& chunk : dead.messages.take(kMaxRangesPerCommand)) {
     DeadLetterCommand command;
     command.reason = dead.reason;
+    command.error = dead.error;
     for (QueueRanges& part : chunk) {
       Lane* lane = context_.queues.find(part.queue);
       if (lane == nullptr) continue;  // the queue has been deleted

@@ -2,9 +2,11 @@
 
 #include <cstdint>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "node/shards/drop_log.h"
+#include "node/shards/failure_reasons.h"
 #include "node/shards/settlement_batch.h"
 #include "node/shards/shard_leader.h"
 
@@ -21,6 +23,14 @@ enum class RemovalReason : std::uint8_t {
   kDeliveryLimit,
   kReplaced,
   kForwarded,  // the message's dead-lettering finished: all target queues, if any, confirmed it
+};
+
+/// Why delivered messages return to their queue.
+enum class RequeueCause : std::uint8_t {
+  kRequested,     // by the application
+  kWorkerFailed,  // likewise, by a pool of workers, which needs a backoff so that it cannot spin
+  kAbandoned,     // the application has not asked for it, so the messages keep their positions
+  kSpared,        // likewise, but the delivery limit does not apply
 };
 
 /// Removes, requeues and dead-letters the messages of one shard. Changes to durable queues are
@@ -58,9 +68,8 @@ class ShardSettler {
 
   /// Requeues delivered messages and increments their delivery counts. Removes those over the
   /// delivery limit. The others become ready after `backoff_ms`. If `backoff_ms` is 0, the queue's
-  /// retry backoff applies. `requested` is true if the application asked for the requeue, and false
-  /// if it abandoned the messages, which then always keep their positions.
-  void requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms, bool requested);
+  /// retry backoff applies.
+  void requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms, RequeueCause cause);
   /// Requeues delivered messages immediately. Does not increment their delivery counts or write a
   /// log record.
   void release(Lane& lane, NumberRange sequences);
@@ -88,11 +97,14 @@ class ShardSettler {
   /// Schedules another flush() for changes that an earlier one has kept.
   void on_tick();
   DropLog& drops() { return drops_; }
+  /// A message's dead letter gets the reason that is found here when the message is removed.
+  FailureReasons& failure_reasons() { return failure_reasons_; }
 
  private:
   /// The messages dead-lettered for one reason since the last flush.
   struct DeadBatch {
     v1::DeadReason reason;
+    std::string error;
     SettlementBatch messages;
   };
 
@@ -114,6 +126,7 @@ class ShardSettler {
   ShardLeader& leader_;
   const ShardContext& context_;
   DropLog drops_;
+  FailureReasons failure_reasons_;
   SettlementBatch removals_;
   SettlementBatch requeues_;
   std::vector<DeadBatch> dead_;

@@ -611,7 +611,7 @@ void ShardStateMachine::apply(const DeadLetterCommand& command) {
     if (lane == nullptr) continue;
     std::uint64_t number = part.first_number;
     for (const NumberRange& range : part.sequences) {
-      lane->messages.apply_dead({range, number, command.reason, command.time_ms});
+      lane->messages.apply_dead({range, number, command.reason, command.time_ms, command.error});
       number += range.count();
     }
     next_dead_number_ = std::max(next_dead_number_, number);

@@ -8,6 +8,7 @@
 #include "common/json/reader/json_members.h"
 #include "common/messages/redrive.h"
 #include "common/names/mqtt_topics.h"
+#include "common/proto_helpers/message_state.h"
 #include "router/api/message_json.h"
 #include "router/api/routes.h"
 
@@ -131,6 +132,8 @@ struct Browsed {
   std::uint64_t position;
   const v1::MessageHeader& header;
   std::string_view body;
+  std::optional<v1::BrowseOk::State> state;  // nullopt in a stream
+  std::uint32_t delivery_count;
 
   /// Identifies the message even if a resize has given its position to another one.
   std::string id() const {
@@ -158,8 +161,12 @@ Result<Step> browse_page(Call& call, std::uint64_t& after,
       const auto header = batch.header_index().empty() ? 0 : batch.header_index().at(index);
       const std::string_view body = rest.substr(0, batch.sizes().at(index));
       rest.remove_prefix(body.size());
-      SEGUE_ASSIGN_OR_RETURN(taken, visit({page.lane(), page.generation(), position,
-                                           batch.headers().at(static_cast<int>(header)), body}));
+      const bool has_state = index < std::min(page.states_size(), page.delivery_counts_size());
+      SEGUE_ASSIGN_OR_RETURN(taken,
+                             visit({page.lane(), page.generation(), position,
+                                    batch.headers().at(static_cast<int>(header)), body,
+                                    has_state ? std::optional(page.states(index)) : std::nullopt,
+                                    has_state ? page.delivery_counts(index) : 0}));
       if (!taken) return Step::kRetryLater;
       after = position;
     }
@@ -187,6 +194,7 @@ Reply browse_messages(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(count, call.number("count", 20));
   SEGUE_ASSIGN_OR_RETURN(truncate, call.number("truncate", UINT64_MAX));
   const std::string reason = call.query("reason");
+  const std::string error = call.query("error");
   const std::string search = call.query("search");
   const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
   MessageWriter rows(call, {false, truncate});
@@ -197,13 +205,19 @@ Reply browse_messages(Call& call) {
     const std::optional<LastDeath> death = last_death_of(message.header.properties());
     if ((!reason.empty() && (!death || death->reason != reason)) || !contains_text(message, search))
       return true;
+    if (!error.empty() && (!death || death->error.find(error) == std::string::npos)) return true;
     SEGUE_RETURN_IF_ERROR(rows.begin_message(message.header, message.body));
     rows.json.field("position", std::to_string(message.position)).field("id", message.id());
+    if (message.state) {
+      rows.json.field("state", state_name(*message.state))
+          .field("delivery_count", std::uint64_t{message.delivery_count});
+    }
     if (death) {
       rows.json.key("death")
           .begin_object()
           .field("reason", death->reason)
           .field("queue", death->queue);
+      if (!death->error.empty()) rows.json.field("error", death->error);
       rows.json.field("time", death->time_ms).field("count", death->count).end_object();
     }
     rows.json.end_object();

@@ -517,6 +517,7 @@ paths:
         - {$ref: "#/components/parameters/count"}
         - {$ref: "#/components/parameters/truncate"}
         - {$ref: "#/components/parameters/reason"}
+        - {$ref: "#/components/parameters/error"}
         - {$ref: "#/components/parameters/search"}
       responses:
         "200": {$ref: "#/components/responses/Browsed"}
@@ -1458,6 +1459,11 @@ components:
       in: query
       schema: {enum: [rejected, expired, maxlen, delivery_limit]}
       description: Returns only the dead letters with this `death.reason`.
+    error:
+      name: error
+      in: query
+      schema: {type: string}
+      description: Returns only the dead letters whose `death.error` contains this text. Case matters.
     search:
       name: search
       in: query
@@ -2058,11 +2064,14 @@ components:
         qos: {type: integer, description: "Only for a retained MQTT message."}
         position: {type: string, description: "Only when browsing."}
         id: {type: string, description: "Only when browsing. Selects the message in a redrive."}
+        state: {enum: [ready, unsettled, backoff], description: "Only when browsing a queue that is no stream."}
+        delivery_count: {type: integer, description: "With `state`, the deliveries that ended without an ack."}
         death:
           type: object
           description: Only when browsing a dead letter. The latest entry of its x-death header.
           properties:
             reason: {type: string}
+            error: {type: string, description: "The last reason that a consumer gave, if any."}
             queue: {type: string}
             time: {type: integer, description: "The first death in that queue for that reason, in Unix milliseconds."}
             count: {type: integer}
@@ -2255,7 +2264,7 @@ components:
         delivered: {type: integer}
         unacked: {type: integer}
         consumer_timeout: {type: integer, description: "In milliseconds. 0 means no limit."}
-        held_ms: {type: integer, description: "How long the consumer has held messages without settling any."}
+        held_ms: {type: integer, description: "How long the consumer's oldest unsettled delivery has been its oldest."}
         stalled: {type: boolean, description: "True once held_ms reaches one minute."}
         ack_required: {type: boolean}
         exclusive: {type: boolean}

@@ -52,11 +52,13 @@ export const publish = (vhost, exchange, queue) => openForm({
   },
 });
 
+const STATES = {ready: 'Ready', unsettled: 'Unsettled', backoff: 'In retry backoff'};
+
 const cause = (reason) => REASONS[reason] ?? reason;
 
-const deathText = ({reason, queue, time, count}) =>
+const deathText = ({reason, queue, time, count, error}) =>
   `${time ? `${dateTime(time)}: ` : ''}${cause(reason)} in queue ${queue}` +
-  (count > 1 ? `, ${plural(count, 'time')}` : '');
+  (count > 1 ? `, ${plural(count, 'time')}` : '') + (error ? `: ${error}` : '');
 
 /** Returns a message's headers without those that deaths() shows. */
 const otherHeaders = (headers) => Object.fromEntries(Object.entries(headers)
@@ -76,11 +78,14 @@ function message(item, action) {
       h('span.key', {class: item.topic && 'topic'}, item.topic ?? item.routing_key),
       h('code', binary && badge('Base64'), item.payload.slice(0, 200)),
       death && [badge(cause(death.reason), 'warn'), h('time.muted', dateTime(death.time))],
+      item.state && item.state !== 'ready' && badge(STATES[item.state]),
       item.topic && badge(`QoS ${item.qos}`),
       muted(bytes(item.payload_bytes))),
     h('div.body',
       facts(
         death && ['Dead-lettered', deaths(headers)],
+        item.state && ['State', STATES[item.state]],
+        item.state && ['Delivery count', String(item.delivery_count)],
         !item.topic && ['Exchange', item.exchange || '(default)'],
         item.topic ? ['Topic', item.topic] : ['Routing key', item.routing_key],
         ['Properties', chips(properties)],
@@ -144,6 +149,12 @@ export function messagesCard(scope, queueUrl) {
           name: 'search',
           placeholder: 'Search bodies, keys, ids and headers',
           'aria-label': 'Search messages',
+        }),
+        h('input', {
+          type: 'search',
+          name: 'error',
+          placeholder: 'Error of a dead letter',
+          'aria-label': 'Filter by the error of a dead letter',
         }),
         h('select', {name: 'reason', 'aria-label': 'Cause of dead-lettering'},
           h('option', {value: ''}, 'All messages'), Object.entries(REASONS).map(([value, label]) =>

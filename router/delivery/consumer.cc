@@ -4,10 +4,13 @@
 
 #include <algorithm>
 
+#include "common/messages/failure_reason.h"
+
 namespace segue::router {
 
 void Subscription::add_settled(NumberRange numbers) {
   on_sent(numbers.last);
+  if (!suspects.empty()) suspects.remove(numbers);
   consumer->settled_ranges -= settled.ranges().size();
   settled.add(numbers);
   consumer->settled_ranges += settled.ranges().size();
@@ -18,6 +21,8 @@ void Subscription::reset() {
   consumer->settled_ranges -= settled.ranges().size();
   settled.clear();
   unsent.clear();
+  suspects.clear();
+  expects_trial = false;
   state = State::kWaiting;
 }
 
@@ -80,6 +85,7 @@ TranslatedSettle translate(const Subscription& subscription, const v1::Settle& s
     translated.set_outcome(settled.outcome());
     translated.set_delay_ms(settled.delay_ms());
     translated.set_unseen(settled.unseen());
+    if (!settled.reason().empty()) translated.set_reason(failure_reason(settled.reason()));
   }
   return result;
 }

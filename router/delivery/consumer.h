@@ -53,6 +53,10 @@ struct Subscription {
     Reservation memory;  // less than `bytes` if SharedBodies has the rest
   };
   std::list<Unsent> unsent;
+  /// The node's numbers for the unsettled deliveries of suspects. See v1::NodeDelivery.
+  RangeSet suspects;
+  /// True if the node's next delivery is probably a suspect that needs a trial.
+  bool expects_trial = false;
 
   std::uint64_t last_tag() const { return base + delivered; }
   /// Returns the node's number of the oldest delivery that is not settled, or 0 if there is none.
@@ -79,6 +83,7 @@ struct Consumer {
   std::string arguments;
   std::string destination;
   std::uint32_t prefetch_count = 0;
+  bool takes_bursts = false;  // see drops_bursts()
   bool direct_reply = false;  // needs no permission on its queue
   bool is_cancelled = false;  // by the client, which can still settle its deliveries
 
@@ -95,9 +100,12 @@ struct Consumer {
   std::unique_ptr<RequestContext> consume_request;
   std::unique_ptr<RequestContext> cancel_request;
 
-  /// When the client last settled a delivery or held none, and the settled deliveries at that time.
+  /// The tag of the oldest unsettled delivery or 0, and since when that has been so.
+  std::uint64_t oldest_held = 0;
   TimePoint progressed_at{};
-  std::uint64_t progress = 0;
+  /// Set while suspects are delivered one at a time. It is the time at which that ends anyway.
+  std::optional<TimePoint> trials_end_at;
+  TimePoint next_trials_at{};
 
   std::size_t metadata_bytes = 0;   // of the tag, the arguments and the stream filters
   std::size_t settled_ranges = 0;   // in all subscriptions
@@ -117,11 +125,20 @@ struct Consumer {
   bool has_unwritten() const;
   /// Updates `progressed_at`. Call at least once per second.
   void note_progress(TimePoint now) {
-    const std::uint64_t held = unsettled();
-    const std::uint64_t before = std::exchange(progress, last_tag() - held);
-    if (held == 0 || progress != before) progressed_at = now;
+    const std::uint64_t oldest =
+        tags ? tags->oldest_held() : first().base + first().oldest_unsettled();
+    if (std::exchange(oldest_held, oldest) != oldest || unsettled() == 0) progressed_at = now;
   }
-  /// Returns how long the client has held deliveries without settling any.
+  /// Counts an extension of the oldest delivery's timeout as progress, because its job is alive.
+  void note_extensions(const v1::Settle& settle, TimePoint now) {
+    for (const v1::SettledTags& part : settle.settled()) {
+      if (part.outcome() == v1::OUTCOME_EXTEND && part.tags().first() <= oldest_held &&
+          oldest_held <= part.tags().last())
+        progressed_at = now;
+    }
+  }
+  /// Returns how long the client's oldest unsettled delivery has been its oldest. A worker that
+  /// settles in order therefore has a short time, however much it has prefetched.
   Duration held_for(TimePoint now) const {
     return unsettled() == 0 ? Duration::zero() : now - progressed_at;
   }

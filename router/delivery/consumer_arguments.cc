@@ -99,6 +99,9 @@ Status check_stream_consumer(const v1::Consume& consume, const v1::QueueDefiniti
   // Two of the errors begin with RabbitMQ's text.
   const std::string queue = fmt::format("stream queue {} in vhost {}", quoted_name(stream.name()),
                                         quoted_name(stream.vhost()));
+  if (consume.is_worker_pool())
+    return Status(Code::kPreconditionFailed,
+                  object + " cannot retry a failed job; serve a queue, or consume the stream");
   if (consume.no_ack())
     return Status(Code::kNotImplemented, "automatic acknowledgement not supported by " + queue +
                                              "; turn off automatic acknowledgements");
@@ -146,6 +149,27 @@ Status read_consumer_arguments(const v1::Consume& consume, const v1::QueueDefini
     }
   }
   return {};
+}
+
+bool drops_bursts(const v1::QueueDefinition& queue, const Policies& policies) {
+  if (is_stream(queue)) return false;
+  Policies::Matches matches;
+  policies.match(policy_target(queue), queue.vhost(), queue.name(), matches);
+  const v1::QueueDefinition effective = with_policies(queue, matches);
+  const auto is_at_most = [&](const QueueArgument& limit, std::int64_t tight) {
+    return number_of(effective, limit).value_or(INT64_MAX) <= tight;
+  };
+  // A burst could reach a short timeout in the client's buffer, although its jobs succeed.
+  constexpr std::int64_t kShortTimeoutMs = 600'000;
+  if (is_at_most(kConsumerTimeout, kShortTimeoutMs)) return false;
+  constexpr std::int64_t kTightMessages = 100;
+  constexpr std::int64_t kTightBytes = 100 << 10;
+  constexpr std::int64_t kTightTtlMs = 10'000;
+  const std::string overflow = text_of(effective, kOverflow);
+  const bool drops_head = overflow != kRejectPublish && overflow != kRejectPublishDlx;
+  return is_at_most(kMessageTtl, kTightTtlMs) ||
+         (drops_head &&
+          (is_at_most(kMaxLength, kTightMessages) || is_at_most(kMaxLengthBytes, kTightBytes)));
 }
 
 }  // namespace segue::router

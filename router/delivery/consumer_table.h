@@ -10,6 +10,7 @@
 
 #include "common/base/status.h"
 #include "router/delivery/consumer.h"
+#include "router/delivery/crash_culprit.h"
 
 namespace segue::router {
 
@@ -25,6 +26,7 @@ struct SessionConsumers {
   /// requeues its deliveries, so their tags become invalid. Maps each consumer number to its
   /// highest invalid tag.
   std::map<std::uint64_t, std::uint64_t> stale_tags;
+  CrashCulprit culprit;  // see find_culprit()
 
   /// Marks `number` as used, or returns why a new consumer cannot have it.
   Status claim(std::uint64_t number, std::size_t max_consumers);

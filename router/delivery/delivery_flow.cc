@@ -11,6 +11,10 @@ namespace {
 
 constexpr Duration kReviewInterval = std::chrono::milliseconds(2);
 constexpr std::uint64_t kMinPartitionWindowBytes = 64 << 10;
+/// Trials idle a worker that has several threads, waits for a batch, or holds scheduled tasks. They
+/// therefore end after the first time, and the consumer then has none for the second.
+constexpr Duration kMaxTrialsTime = std::chrono::seconds(3);
+constexpr Duration kPauseAfterLongTrials = std::chrono::seconds(30);
 
 bool is_up(const Subscription& subscription) {
   return subscription.route->node != nullptr && subscription.route->node->up;
@@ -91,7 +95,8 @@ void DeliveryFlow::add_partitions(Consumer& consumer, const v1::QueueDefinition&
   const bool is_new = consumer.consume_request && !consumer.tags;
   map_tags(consumer);
   join_channel(consumer);
-  if (is_new && consumer.shared != nullptr) consumer.shared->start_in_order(consumer.id());
+  if (is_new && consumer.shared != nullptr && !consumer.takes_bursts)
+    consumer.shared->start_in_order(consumer.id());
   const int size = queue.partitions_size();
   const int start = next_partitions_[QueueId(queue.id())];
   for (int i = 0; i < size; ++i) {
@@ -199,11 +204,43 @@ void DeliveryFlow::send_limits(const Subscription& subscription) {
   routes_.send(*subscription.route, std::move(command));
 }
 
+// ---- suspects of a crash
+
+void DeliveryFlow::begin_trials(Consumer& consumer) {
+  if (consumer.trials_end_at || consumer.is_cancelled || time_.now < consumer.next_trials_at)
+    return;
+  join_channel(consumer);
+  if (consumer.shared == nullptr) return;
+  consumer.trials_end_at = time_.now + kMaxTrialsTime;
+  consumer.shared->set_one_at_a_time(consumer.id(), true);
+}
+
+void DeliveryFlow::review_trials(Consumer& consumer) {
+  if (!consumer.trials_end_at) return;
+  const auto has_trials = [](const Subscription& one) {
+    return one.expects_trial || !one.suspects.empty();
+  };
+  if (time_.now >= *consumer.trials_end_at) {
+    consumer.next_trials_at = time_.now + kPauseAfterLongTrials;
+  } else if (std::ranges::any_of(consumer.subscriptions, has_trials)) {
+    return;
+  }
+  consumer.trials_end_at.reset();
+  consumer.shared->set_one_at_a_time(consumer.id(), false);
+  serve(consumer);
+}
+
 // ---- deliveries
 
 void DeliveryFlow::deliver(Subscription& subscription, v1::NodeDelivery& delivery,
                            SharedBytes bodies, Reservation memory) {
   Consumer& consumer = *subscription.consumer;
+  for (const v1::Range& numbers : delivery.suspects()) {
+    if (numbers.first() <= numbers.last() && numbers.last() < UINT64_MAX)
+      subscription.suspects.add({numbers.first(), numbers.last()});
+  }
+  subscription.expects_trial = delivery.needs_trial() && delivery.has_backlog();
+  if (delivery.needs_trial()) begin_trials(consumer);
   subscription.delivered += delivery.count();
   const std::uint64_t bytes = memory.bytes();
   // A node sends a large message alone, so that its receivers can share the body.
@@ -217,6 +254,7 @@ void DeliveryFlow::deliver(Subscription& subscription, v1::NodeDelivery& deliver
   if (!consumer.tags) return write(subscription, first_tag, batch);
   if (consumer.shared == nullptr) return write(batch);
   consumer.shared->on_delivery(std::move(batch), delivery.has_backlog());
+  review_trials(consumer);
   serve(consumer);
 }
 
@@ -261,6 +299,7 @@ void DeliveryFlow::release(const SharedPrefetch::Batch& batch) {
   Subscription& subscription = *consumers_.find(batch.source);
   const std::uint64_t first = batch.first_tag - subscription.base;
   const NumberRange numbers{first, first + batch.count - 1};
+  subscription.expects_trial |= subscription.suspects.remove(numbers) > 0;
   subscription.add_settled(numbers);
   v1::PeerSettle settle;
   settle.set_consumer(subscription.id.value);

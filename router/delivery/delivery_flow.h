@@ -59,6 +59,9 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   void release_forwarded(Subscription& subscription);
   /// Passes on the room of settled deliveries. Call before the settle is sent to the nodes.
   void on_settled(Consumer& consumer, const TagMap::Settled& settled);
+  /// Lets the consumer hold several deliveries again if its suspects have had their trials, or if
+  /// those take too long. Call at least once per second.
+  void review_trials(Consumer& consumer);
   /// Resets a subscription whose node has requeued its deliveries.
   void on_lost(Subscription& subscription);
   /// Call before the subscription is removed.
@@ -86,6 +89,8 @@ class DeliveryFlow final : private SharedPrefetch::Output {
 
   void map_tags(Consumer& consumer);
   void join_channel(Consumer& consumer);
+  /// Makes the consumer hold one delivery at a time, so that a crash has only one possible culprit.
+  void begin_trials(Consumer& consumer);
   void add_partitions(Consumer& consumer, const v1::QueueDefinition& queue);
   /// Makes the queue's next consumer start with the partition after `first`.
   void pass_first_turn(Consumer& consumer, QueueId first);

@@ -106,8 +106,7 @@ std::vector<const Consumer*> DeliveryPath::consumers(const Session& session) con
 }
 
 bool DeliveryPath::has_unsettled(const Session& session) const {
-  const GetDeliveries* const gets = gets_.find(session.id());
-  if (gets != nullptr && gets->unsettled() > 0) return true;
+  if (gets_.has_unsettled(session.id())) return true;
   const SessionConsumers* const state = consumers_.find(session.id());
   return state != nullptr && std::ranges::any_of(state->by_number, [](const auto& entry) {
            return entry.second.unsettled() > 0;
@@ -165,7 +164,11 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   const ShardRoute& route = routes_.of(queue);
   if (route.node == nullptr)
     return context.fail(Code::kShardUnavailable, queue.name(), route.problem());
-  subscription.set_prefetch_count(consume.prefetch_count());
+  const bool takes_bursts = consume.prefetch_is_default() && subscription.ack_timeout_ms() == 0 &&
+                            drops_bursts(queue, catalog_.state().policies());
+  const std::uint32_t prefetch_count = takes_bursts ? 0 : consume.prefetch_count();
+  subscription.set_prefetch_count(prefetch_count);
+  subscription.set_is_worker_pool(consume.is_worker_pool());
   subscription.set_prefetch_bytes(consume.prefetch_bytes());
   subscription.set_no_ack(consume.no_ack());
   subscription.set_paused(consume.paused());
@@ -188,7 +191,8 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   Consumer& consumer = consumers_.add(session.id(), consume.consumer());
   keep_for_listings(consume, consumer);
   consumer.channel = consume.channel();
-  consumer.prefetch_count = consume.prefetch_count();
+  consumer.prefetch_count = prefetch_count;
+  consumer.takes_bursts = takes_bursts;
   consumer.direct_reply = is_reply_queue(consume.queue());
   consumer.consume_request = std::make_unique<RequestContext>(context);
   consumer.progressed_at = time_.now;
@@ -402,7 +406,8 @@ void DeliveryPath::unsubscribe(const ShardRoute& route, ConsumerId id, v1::Unsub
   routes_.send(route, std::move(command));
 }
 
-void DeliveryPath::unsubscribe_all(const Consumer& consumer, bool interrupted, bool in_order) {
+void DeliveryPath::unsubscribe_all(const Consumer& consumer, bool interrupted, bool in_order,
+                                   std::optional<CrashCulprit> crash) {
   for (const Subscription& subscription : consumer.subscriptions) {
     if (subscription.state == Subscription::State::kWaiting) continue;
     const auto number_of = [&](std::uint64_t tag) {
@@ -410,6 +415,7 @@ void DeliveryPath::unsubscribe_all(const Consumer& consumer, bool interrupted, b
     };
     v1::Unsubscribe terms;
     terms.set_interrupted(interrupted);
+    if (crash) *terms.mutable_crash() = crash->for_node_of(subscription.id);
     if (consumer.tags)
       terms.set_unsent_after(number_of(consumer.tags->written_through(subscription.id)));
     if (in_order) {
@@ -424,9 +430,13 @@ void DeliveryPath::unsubscribe_all(const Consumer& consumer, bool interrupted, b
 void DeliveryPath::end_session(Session& session) {
   confirms_.end_session(session.id());
   keys_.end_session(session.id());
+  std::optional<CrashCulprit> crash;
+  // An uncaught exception often closes the connection in order.
+  if (!session.interrupted())
+    crash = find_culprit(consumers_.of(session.id()), gets_.has_unsettled(session.id()), time_.now);
   for (auto& left = consumers_.of(session.id()).by_number; !left.empty();) {
     Consumer& consumer = left.begin()->second;
-    unsubscribe_all(consumer, session.interrupted(), session.closed_in_order());
+    unsubscribe_all(consumer, session.interrupted(), session.closed_in_order(), crash);
     remove(consumer);
   }
   consumers_.end_session(session.id());
@@ -563,6 +573,7 @@ void DeliveryPath::on_tick() {
   for (const auto& [id, subscription] : consumers_.subscriptions()) {
     Consumer& consumer = *subscription->consumer;
     consumer.note_progress(time_.now);
+    flow_.review_trials(consumer);
     if (!subscription->unsent.empty()) flow_.release_forwarded(*subscription);
     if (subscription->deadline > time_.now) continue;
     if (subscription->state == Subscription::State::kCancelling) cancelling.push_back(id);
@@ -629,6 +640,7 @@ void DeliveryPath::subscribed(Consumer& consumer) {
   v1::Reply reply;
   reply.mutable_consume_ok()->set_consumer(consumer.number);
   reply.mutable_consume_ok()->set_queue(catalog_.queue_name(consumer.queue()));
+  reply.mutable_consume_ok()->set_prefetch_is_unlimited(consumer.takes_bursts);
   if (terms.stream().resumes()) reply.mutable_consume_ok()->set_offset(terms.stream().offset());
   std::exchange(consumer.consume_request, nullptr)->reply(std::move(reply));
 }

@@ -12,6 +12,7 @@
 #include "common/process/logging.h"
 #include "router/catalog/catalog_view.h"
 #include "router/delivery/consumer_table.h"
+#include "router/delivery/crash_culprit.h"
 #include "router/delivery/delivery_flow.h"
 #include "router/delivery/get_path.h"
 #include "router/delivery/oversized_headers.h"
@@ -149,8 +150,9 @@ class DeliveryPath {
 
   /// Ends a subscription, and requeues its deliveries whatever `terms.requeue` says.
   void unsubscribe(const ShardRoute& route, ConsumerId id, v1::Unsubscribe terms);
-  /// See Session for `interrupted` and `in_order`.
-  void unsubscribe_all(const Consumer& consumer, bool interrupted = false, bool in_order = false);
+  /// See Session for `interrupted` and `in_order`. `crash` is set if the client may have crashed.
+  void unsubscribe_all(const Consumer& consumer, bool interrupted = false, bool in_order = false,
+                       std::optional<CrashCulprit> crash = {});
   void on_unsubscribed(ConsumerId id, const v1::QueueReply& status);
   void cancelled(ConsumerId id);
   /// Answers the Cancel request once no subscription of the consumer is still being cancelled.

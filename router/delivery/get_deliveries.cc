@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/messages/failure_reason.h"
 #include "router/delivery/consumer.h"
 
 namespace segue::router {
@@ -76,7 +77,9 @@ void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& 
     part->settle.set_consumer(subscription.id.value);
   }
   auto& ranges = *part->settle.mutable_settled();
-  if (!ranges.empty() && ranges.rbegin()->outcome() == settled.outcome() &&
+  std::string reason = failure_reason(settled.reason());
+  if (!ranges.empty() && ranges.rbegin()->reason() == reason &&
+      ranges.rbegin()->outcome() == settled.outcome() &&
       ranges.rbegin()->delay_ms() == settled.delay_ms() &&
       ranges.rbegin()->unseen() == settled.unseen() &&
       ranges.rbegin()->tags().last() + 1 == delivery.number) {
@@ -89,6 +92,7 @@ void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& 
   added.set_outcome(settled.outcome());
   added.set_delay_ms(settled.delay_ms());
   added.set_unseen(settled.unseen());
+  if (!reason.empty()) added.set_reason(std::move(reason));
 }
 
 void GetDeliveries::on_lost(const RouteFilter& lost) {

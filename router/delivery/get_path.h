@@ -47,6 +47,10 @@ class GetPath {
   const std::unordered_map<SessionId, GetDeliveries>& all() const { return deliveries_; }
   /// Returns null if the session has used no Get.
   const GetDeliveries* find(SessionId session) const;
+  bool has_unsettled(SessionId session) const {
+    const GetDeliveries* const gets = find(session);
+    return gets != nullptr && gets->unsettled() > 0;
+  }
   /// Finds the delivery that a node reports as timed out. `number` is the node's delivery number.
   /// Returns the session and the client's delivery tag. The tag is 0 if the client has settled it.
   /// Returns nullopt if the subscription is unknown, or its session is not notified of timeouts.

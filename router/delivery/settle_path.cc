@@ -50,9 +50,14 @@ Consumer* SettlePath::on_settle(Session& session, const v1::Settle& settle) {
   if (consumer == nullptr) {
     valid = settle.consumer() == 0 ? settle_gets(settle, join) : settle_removed(settle, join);
   } else {
-    valid = consumer->tags ? settle_mapped(*consumer, settle, join)
-                           : forward(consumer->first(), settle, join);
+    std::optional<CrashCulprit> crash;
+    if (settle.follows_crash())
+      crash =
+          find_culprit(consumers_.of(session.id()), gets_.has_unsettled(session.id()), time_.now);
+    valid = consumer->tags ? settle_mapped(*consumer, settle, join, crash)
+                           : forward(consumer->first(), settle, join, crash);
     consumers_.recount(*consumer);
+    consumer->note_extensions(settle, time_.now);
   }
   // A confirmation is sent once all nodes involved have replied. Without one, only invalid delivery
   // tags are reported.
@@ -64,7 +69,8 @@ Consumer* SettlePath::on_settle(Session& session, const v1::Settle& settle) {
   return consumer;
 }
 
-bool SettlePath::settle_mapped(Consumer& consumer, const v1::Settle& settle, const JoinPtr& join) {
+bool SettlePath::settle_mapped(Consumer& consumer, const v1::Settle& settle, const JoinPtr& join,
+                               const std::optional<CrashCulprit>& crash) {
   const TagMap::Settled settled = consumer.tags->settle(settle);
   std::uint64_t last_tag = 0;
   for (const v1::SettledTags& tags : settle.settled()) {
@@ -73,15 +79,18 @@ bool SettlePath::settle_mapped(Consumer& consumer, const v1::Settle& settle, con
   // A settle also reports the earlier deliveries as received, including those of other partitions.
   on_received(consumer, last_tag, 0);
   flow_.on_settled(consumer, settled);
-  for (const auto& [id, part] : settled.parts) forward(*consumers_.find(id), part.settle, join);
+  for (const auto& [id, part] : settled.parts)
+    forward(*consumers_.find(id), part.settle, join, crash);
+  flow_.review_trials(consumer);
   return note_errors(join, settled.stale, settled.invalid);
 }
 
-bool SettlePath::forward(Subscription& subscription, const v1::Settle& settle,
-                         const JoinPtr& join) {
+bool SettlePath::forward(Subscription& subscription, const v1::Settle& settle, const JoinPtr& join,
+                         const std::optional<CrashCulprit>& crash) {
   TranslatedSettle translated = translate(subscription, settle);
   const bool valid = note_errors(join, translated.stale, translated.invalid);
   if (translated.settle.settled_size() == 0) return valid;
+  if (crash) *translated.settle.mutable_crash() = crash->for_node_of(subscription.id);
   for (const v1::SettledTags& settled : translated.settle.settled()) {
     if (settled.outcome() == v1::OUTCOME_EXTEND) continue;
     subscription.add_settled({settled.tags().first(), settled.tags().last()});

@@ -42,8 +42,10 @@ class SettlePath {
   };
 
   /// These return false if a tag is invalid. forward() takes the subscription's own tags.
-  bool forward(Subscription& subscription, const v1::Settle& settle, const JoinPtr& join);
-  bool settle_mapped(Consumer& consumer, const v1::Settle& settle, const JoinPtr& join);
+  bool forward(Subscription& subscription, const v1::Settle& settle, const JoinPtr& join,
+               const std::optional<CrashCulprit>& crash);
+  bool settle_mapped(Consumer& consumer, const v1::Settle& settle, const JoinPtr& join,
+                     const std::optional<CrashCulprit>& crash);
   bool settle_removed(const v1::Settle& settle, const JoinPtr& join);
   bool settle_gets(const v1::Settle& settle, const JoinPtr& join);
   void add_receipt(ConsumerId id, std::uint64_t tag, std::optional<std::uint64_t> bytes);

@@ -44,6 +44,7 @@ SharedPrefetch::Batch slice(const SharedPrefetch::Batch& batch, std::uint32_t fi
   copy(whole.delivery_count(), part.mutable_delivery_count());
   copy(whole.retry_count(), part.mutable_retry_count());
   copy(whole.offsets(), part.mutable_offsets());
+  part.set_client_keeps_order(whole.client_keeps_order());
   decltype(batch.keys) keys;
   copy(batch.keys, &keys);
   return {batch.source,
@@ -68,6 +69,12 @@ void SharedPrefetch::set_consumer(ConsumerId consumer, std::uint32_t limit, bool
   member.id = consumer;
   member.limit = limit == 0 ? kUnlimited : limit;
   member.is_paused = paused;
+  reset(member);
+}
+
+void SharedPrefetch::set_one_at_a_time(ConsumerId consumer, bool is_on) {
+  Member& member = members_.at(consumer);
+  member.takes_one = is_on;
   reset(member);
 }
 

@@ -68,6 +68,8 @@ class SharedPrefetch {
   /// and not from the fastest node. A client may leave after that delivery. Call before adding
   /// the sources that must take turns.
   void start_in_order(ConsumerId consumer) { members_.at(consumer).is_starting = true; }
+  /// Switches on or off that the consumer holds only one delivery at a time.
+  void set_one_at_a_time(ConsumerId consumer, bool is_on);
   /// Adds a source, of which the client holds `held` deliveries. A source that `may_have_backlog`
   /// waits for its turn.
   void add_source(ConsumerId consumer, ConsumerId id, std::uint64_t held, bool may_have_backlog);
@@ -122,8 +124,9 @@ class SharedPrefetch {
     int misses = 0;  // unused grants since the last delivery
     bool is_paused = false;
     bool is_starting = false;
+    bool takes_one = false;
 
-    std::uint64_t own_limit() const { return is_starting ? 1 : limit; }
+    std::uint64_t own_limit() const { return is_starting || takes_one ? 1 : limit; }
   };
 
   /// Returns the most deliveries that the consumer can hold.

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/messages/failure_reason.h"
 #include "router/delivery/consumer.h"
 
 namespace segue::router {
@@ -35,12 +36,22 @@ void TagMap::on_lost(ConsumerId subscription) {
   lost.lost_through = lost.written_through;
 }
 
-std::uint64_t TagMap::oldest_tag(ConsumerId subscription) const {
-  for (const auto& [last, run] : open_) {
-    if (run.tags.last <= progress_.at(run.subscription).lost_through) continue;
-    return run.subscription == subscription ? run.tags.first : 0;
+const std::pair<const std::uint64_t, TagMap::Run>* TagMap::oldest_run() const {
+  for (const auto& entry : open_) {
+    if (entry.second.tags.last > progress_.at(entry.second.subscription).lost_through)
+      return &entry;
   }
-  return 0;
+  return nullptr;
+}
+
+std::uint64_t TagMap::oldest_tag(ConsumerId subscription) const {
+  const auto* const run = oldest_run();
+  return run != nullptr && run->second.subscription == subscription ? run->second.tags.first : 0;
+}
+
+std::uint64_t TagMap::oldest_held() const {
+  const auto* const run = oldest_run();
+  return run == nullptr ? 0 : run->first - run->second.tags.count() + 1;
 }
 
 std::uint64_t TagMap::written_through(ConsumerId subscription) const {
@@ -50,7 +61,9 @@ std::uint64_t TagMap::written_through(ConsumerId subscription) const {
 
 TagMap::Settled TagMap::settle(const v1::Settle& settle) {
   Settled settled;
-  for (const v1::SettledTags& tags : settle.settled()) {
+  for (v1::SettledTags tags : settle.settled()) {
+    // Each of the range's parts gets a copy of the reason.
+    if (!tags.reason().empty()) tags.set_reason(failure_reason(tags.reason()));
     if (const char* invalid = check_settled_tags(tags)) {
       settled.invalid = invalid;
     } else if (take(tags, settled) <= tags.tags().last() - tags.tags().first()) {

@@ -44,6 +44,8 @@ class TagMap {
   /// Returns the subscription's tag of the client's oldest unsettled delivery, or 0 if that belongs
   /// to another subscription.
   std::uint64_t oldest_tag(ConsumerId subscription) const;
+  /// Returns the client's tag of its oldest unsettled delivery, or 0.
+  std::uint64_t oldest_held() const;
   /// Returns the subscription's highest tag that was added, or 0.
   std::uint64_t written_through(ConsumerId subscription) const;
   std::uint64_t last_tag() const { return last_tag_; }
@@ -63,6 +65,8 @@ class TagMap {
     NumberRange tags;  // the subscription's
   };
 
+  /// Returns the oldest entry of `open_` that is not stale, or null.
+  const std::pair<const std::uint64_t, Run>* oldest_run() const;
   /// Returns the number of tags that were open.
   std::uint64_t take(const v1::SettledTags& tags, Settled& settled);
 

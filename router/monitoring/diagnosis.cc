@@ -187,12 +187,17 @@ v1::Diagnosis find_cause(const v1::QueueDescription& queue, const v1::ConsumerDe
         holder.has_session() ? "The consumer " + client_text(holder.session()) : "A consumer";
     return cause(
         v1::Diagnosis::CAUSE_STALLED_CONSUMER,
-        fmt::format("{} has held {} for {} without acknowledging any.{}", name,
+        fmt::format("{} holds {}, and has not acknowledged the oldest for {}.{}", name,
                     counted(holder.unacked(), "message"), human_duration(holder.held_ms()),
                     queue.strict_order() && queue.ready() > 0
                         ? " With strict order, a key's next message follows only after an "
                           "acknowledgement, so the consumer must not wait for a full batch."
                         : ""));
+  }
+  if (const v1::OldestDelivery& oldest = queue.oldest_delivery();
+      oldest.is_from_get() && oldest.age_ms() >= kStalledConsumerMs) {
+    return cause(v1::Diagnosis::CAUSE_STALLED_CONSUMER,
+                 "A client has not acknowledged a message that it has fetched with a get.");
   }
   if (queue.has_stream()) {
     const std::uint64_t lag = queue.stream().max_lag();
@@ -208,6 +213,15 @@ v1::Diagnosis find_cause(const v1::QueueDescription& queue, const v1::ConsumerDe
       static_cast<double>(queue.unacked()) > kHeldBacklogSeconds * traffic.ack_rate())
     return trend(queue, queue.unacked());
   return cause(v1::Diagnosis::CAUSE_NONE, "No messages are waiting.");
+}
+
+/// Names a consumer, or the session of a get. Requires that `consumer` has a session.
+std::string holder_text(const v1::ConsumerDescription& consumer) {
+  return fmt::format(
+      "{}{} on connection {}",
+      consumer.tag().empty() ? "" : fmt::format("the consumer '{}' of ", printable(consumer.tag())),
+      client_text(consumer.session()),
+      short_connection_id(consumer.session().router(), consumer.session().id()));
 }
 
 }  // namespace
@@ -295,14 +309,7 @@ void explain_resize(const v1::ResizeBlocker& blocker, const v1::ConsumerDescript
   std::string subject = blocker.has_key() ? "a message without a key" : "an old message";
   if (!blocker.key().empty()) subject = fmt::format("the key '{}'", printable(blocker.key()));
   std::string holder = blocker.session() == 0 ? "no consumer" : "a consumer";
-  if (consumer.has_session()) {
-    holder = fmt::format("{}{} on connection {}",
-                         consumer.tag().empty()
-                             ? ""
-                             : fmt::format("the consumer '{}' of ", printable(consumer.tag())),
-                         client_text(consumer.session()),
-                         short_connection_id(consumer.session().router(), consumer.session().id()));
-  }
+  if (consumer.has_session()) holder = holder_text(consumer);
   if (diagnosis.cause() == v1::Diagnosis::CAUSE_NONE)
     diagnosis = cause(v1::Diagnosis::CAUSE_RESIZE, "An old partition is still draining.");
   *diagnosis.mutable_text() +=
@@ -311,6 +318,23 @@ void explain_resize(const v1::ResizeBlocker& blocker, const v1::ConsumerDescript
   *diagnosis.mutable_text() +=
       fmt::format(" Other keys wait too, until the old partitions have at most {} keys each.",
                   kMaxRemainingKeys);
+}
+
+void explain_oldest_delivery(const v1::ConsumerDescription& holder, v1::QueueDescription& queue) {
+  const v1::OldestDelivery& oldest = queue.oldest_delivery();
+  // Ages are whole seconds of the node's clock, so a delivery that has just been made can have 1.
+  if (oldest.age_ms() <= kBacklogAgeMs) return;
+  std::string& text = *queue.mutable_diagnosis()->mutable_text();
+  text += " The oldest unsettled delivery";
+  if (!oldest.key().empty()) text += fmt::format(", with the key '{}'", printable(oldest.key()));
+  if (!oldest.message_id().empty()) {
+    text += fmt::format("{} the id '{}'", oldest.key().empty() ? ", with" : " and",
+                        printable(oldest.message_id()));
+  }
+  if (!oldest.key().empty() || !oldest.message_id().empty()) text += ',';
+  text += fmt::format(" {} {} {} ago.", oldest.is_from_get() ? "was fetched by" : "went to",
+                      holder.has_session() ? holder_text(holder) : "a client",
+                      human_duration(oldest.age_ms()));
 }
 
 void explain_oversized_header(const v1::OversizedHeader& header, v1::QueueDescription& queue) {

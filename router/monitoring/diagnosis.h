@@ -30,6 +30,10 @@ bool delays_all_keys(const CatalogState& catalog, const v1::QueueDescription& qu
 void explain_resize(const v1::ResizeBlocker& blocker, const v1::ConsumerDescription& consumer,
                     bool all_keys, v1::Diagnosis& diagnosis);
 
+/// Adds a sentence to the queue's diagnosis that names its oldest unsettled delivery, unless that
+/// is very young. `holder` is empty if the user may not see it.
+void explain_oldest_delivery(const v1::ConsumerDescription& holder, v1::QueueDescription& queue);
+
 /// Adds a sentence to the queue's diagnosis that names the message, if it may still be there.
 void explain_oversized_header(const v1::OversizedHeader& header, v1::QueueDescription& queue);
 /// Adds a sentence to the queue's diagnosis if its deduplication window is shorter than it should

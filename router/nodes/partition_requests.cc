@@ -52,6 +52,9 @@ void add_description(const v1::QueueDescription& part, v1::QueueDescription& sum
   add_numbers(part.traffic(), *sum.mutable_traffic());
   sum.mutable_busiest_keys()->MergeFrom(part.busiest_keys());
   sum.mutable_resize_blockers()->MergeFrom(part.resize_blockers());
+  if (part.has_oldest_delivery() &&
+      part.oldest_delivery().age_ms() >= sum.oldest_delivery().age_ms())
+    *sum.mutable_oldest_delivery() = part.oldest_delivery();
   if (part.has_crowded_key() && part.crowded_key().messages() >= sum.crowded_key().messages())
     *sum.mutable_crowded_key() = part.crowded_key();
   sum.set_consumer_capacity(capacity);

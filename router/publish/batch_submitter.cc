@@ -277,11 +277,13 @@ void BatchSubmitter::send_return(IncomingBatch& incoming, std::uint32_t message)
   v1::Return& returned = *frame.mutable_return_message();
   returned.set_seq(incoming.received.first_seq + message);
   *returned.mutable_header() = parsed_header_of(incoming, message);
-  *returned.mutable_error() =
-      make_error(Code::kNoRoute, returned.header().exchange(),
-                 fmt::format("no queue is bound to exchange {} for routing key {}",
-                             in_quotes(returned.header().exchange()),
-                             in_quotes(returned.header().routing_key())));
+  const std::string& exchange = returned.header().exchange();
+  const std::string key = in_quotes(returned.header().routing_key());
+  *returned.mutable_error() = make_error(
+      Code::kNoRoute, exchange,
+      exchange.empty() ? fmt::format("queue {} does not exist; declare it first", key)
+                       : fmt::format("no queue is bound to exchange {} for routing key {}",
+                                     in_quotes(exchange), key));
   const std::vector<SharedBytes> body{incoming.batch->body_run(message, 1)};
   incoming.session.send(frame, &body);
 }

@@ -287,8 +287,10 @@ v1::ListConsumersOk LocalClients::longest_holder(const v1::RouterQuery& query) c
   v1::ListConsumersOk page;
   delivery_.oversized_headers().describe(query.vhost(), query.request().queue_status().name(),
                                          page);
-  const SessionId blocking(query.request().queue_status().blocking_session());
-  if (const Session* const session = sessions_.find(blocking); shows(query, session)) {
+  for (const std::uint64_t id : query.request().queue_status().holding_sessions()) {
+    const SessionId blocking(id);
+    const Session* const session = sessions_.find(blocking);
+    if (!shows(query, session)) continue;
     const auto own = std::ranges::max_element(found, {}, [&](const Consumer* one) {
       return std::pair(one->session == blocking, held_ms(*one));
     });

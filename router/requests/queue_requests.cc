@@ -45,7 +45,8 @@ void QueueRequests::status(const RequestContext& context, const Session& session
   const bool shows_keys = request.diagnose() && check_read_access(lookup_.catalog().state().users(),
                                                                   session.principal(), **queue);
   v1::QueueRequest query;
-  query.mutable_status()->set_diagnose(shows_keys);
+  query.mutable_status()->set_diagnose(request.diagnose());
+  query.mutable_status()->set_hides_keys(!shows_keys);
   query.mutable_status()->set_readers_after(request.readers_after());
   send(**queue, std::move(query), {},
        [this, context, request, shows_keys, description = lookup_.describe(**queue)](
@@ -68,7 +69,9 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
   const std::optional<v1::ResizeBlocker> blocker =
       take_resize_blocker(*status.mutable_queue_status_ok()->mutable_queue());
   const std::uint64_t blocking = blocker ? blocker->session() : 0;
-  query.mutable_queue_status()->set_blocking_session(blocking);
+  query.mutable_queue_status()->add_holding_sessions(blocking);
+  query.mutable_queue_status()->add_holding_sessions(
+      status.queue_status_ok().queue().oldest_delivery().session());
   const bool all_keys =
       delays_all_keys(lookup_.catalog().state(), status.queue_status_ok().queue());
   peers_.gather(
@@ -76,7 +79,7 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
       [context, status, blocker, blocking, all_keys, may_read](RouterPeers::Replies& replies,
                                                                const v1::Reply&) mutable {
         v1::ConsumerDescription holder;
-        v1::ConsumerDescription blocking_consumer;
+        std::map<std::uint64_t, v1::ConsumerDescription> by_session;
         std::optional<v1::OversizedHeader> oversized;
         for (const auto& [router, reply] : replies) {
           const v1::OversizedHeader& header = reply.list_consumers_ok().oversized_header();
@@ -84,14 +87,17 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
             oversized = header;
           for (const v1::ConsumerDescription& consumer : reply.list_consumers_ok().consumers()) {
             add_holder(consumer, holder);
-            if (blocking != 0 && consumer.session().id() == blocking)
-              (blocking_consumer = consumer).mutable_session()->set_router(router);
+            if (consumer.has_session())
+              (by_session[consumer.session().id()] = consumer)
+                  .mutable_session()
+                  ->set_router(router);
           }
         }
         v1::QueueDescription& queue = *status.mutable_queue_status_ok()->mutable_queue();
         *queue.mutable_diagnosis() = diagnose(queue, holder);
+        explain_oldest_delivery(by_session[queue.oldest_delivery().session()], queue);
         if (blocker)
-          explain_resize(*blocker, blocking_consumer, all_keys, *queue.mutable_diagnosis());
+          explain_resize(*blocker, by_session[blocking], all_keys, *queue.mutable_diagnosis());
         if (oversized && may_read) explain_oversized_header(*oversized, queue);
         explain_deduplication(queue);
         if (const std::string& refusal = queue.resize_refusal(); !refusal.empty())

@@ -137,16 +137,20 @@ void SessionLink::on_reply(v1::Reply& reply, const SharedBytes& body) {
 }
 
 void SessionLink::return_unsettled(std::span<const DeliveryTags::Run> runs, bool in_order) {
+  // The search for the culprit of a crash must not find deliveries that are already settled.
+  if (!runs.empty()) flush_settlements();
   std::set<std::uint64_t> counted;  // the consumers whose oldest delivery has been returned
   for (const DeliveryTags::Run& run : runs) {
     NumberRange tags = run.tags;
     // The application has asked for each message of a get, so all of them count.
     if (!in_order || run.consumer == 0) {
       settle(run.consumer, tags, v1::OUTCOME_REQUEUE, /*unseen=*/true);
+      settlements_[run.consumer].set_follows_crash(run.consumer != 0);
       continue;
     }
     if (counted.insert(run.consumer).second) {
       settle(run.consumer, {tags.first, tags.first}, v1::OUTCOME_REQUEUE, /*unseen=*/true);
+      settlements_[run.consumer].set_follows_crash(true);
       ++tags.first;
     }
     if (tags.first <= tags.last) settle(run.consumer, tags, v1::OUTCOME_RELEASE);
@@ -154,7 +158,7 @@ void SessionLink::return_unsettled(std::span<const DeliveryTags::Run> runs, bool
 }
 
 void SessionLink::settle(std::uint64_t consumer, NumberRange tags, v1::Outcome outcome, bool unseen,
-                         std::uint64_t delay_ms) {
+                         std::uint64_t delay_ms, std::string_view reason) {
   // Keeps the frame to the node small, however many deliveries one method settles.
   constexpr int kMaxRanges = 1024;
   if (settlements_[consumer].settled_size() >= kMaxRanges) flush_settlements();
@@ -162,7 +166,7 @@ void SessionLink::settle(std::uint64_t consumer, NumberRange tags, v1::Outcome o
   if (!parts.empty()) {
     v1::SettledTags& last = *parts.rbegin();
     if (last.outcome() == outcome && last.unseen() == unseen && last.delay_ms() == delay_ms &&
-        last.tags().last() + 1 == tags.first) {
+        last.reason() == reason && last.tags().last() + 1 == tags.first) {
       return last.mutable_tags()->set_last(tags.last);
     }
   }
@@ -172,6 +176,7 @@ void SessionLink::settle(std::uint64_t consumer, NumberRange tags, v1::Outcome o
   added.set_outcome(outcome);
   added.set_unseen(unseen);
   added.set_delay_ms(delay_ms);
+  if (!reason.empty()) added.set_reason(std::string(reason));
 }
 
 void SessionLink::flush_settlements(std::function<void()> done) {

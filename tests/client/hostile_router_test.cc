@@ -70,7 +70,7 @@ class BareSession : private SessionEvents {
     session_.end(Error{});
     requests_.fail_all(Error{});
     consumers_.close(Error{});
-    window_.close();
+    window_.close(Error{ErrorCode::kClosed, {}, "closed"});
   }
 
   /// Serializes `frame` with the session's epoch and the next sequence number.

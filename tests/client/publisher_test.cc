@@ -94,7 +94,7 @@ TEST_F(Publishing, ReportsEachOutcomeOnce) {
   });
   auto first = publisher.publish_confirmed(Message::to_queue("q", "1"));
   auto second = publisher.publish_confirmed(Message::to_queue("q", "2"));
-  auto third = publisher.publish_confirmed(Message::to_queue("q", "3"));
+  auto third = publisher.publish_confirmed(Message::to_exchange("e", "q", "3"));
   ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 3; }));
   one_.reject(2, 2, 600);
   v1::RouterFrame frame;

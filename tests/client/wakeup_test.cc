@@ -112,7 +112,7 @@ TEST_F(ClientWakeup, LosingTheSessionWakesAPublisherThatHasRoom) {
   window.settle(settlement);
   PublishSender(window, 1).end_session();
   EXPECT_TRUE(completes(blocked));
-  window.close();
+  window.close(Error{ErrorCode::kClosed, {}, "closed"});
 }
 
 }  // namespace

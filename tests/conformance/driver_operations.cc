@@ -106,6 +106,7 @@ Outcome Driver::perform(const Publish& op) {
     auto message =
         client::Message::to_exchange(names_.qualify(op.exchange), names_.qualify(op.key), body);
     message.header.mandatory = op.mandatory;
+    message.header.may_be_unroutable = true;
     message.header.properties.headers = op.headers;
     message.header.properties.priority = static_cast<std::uint32_t>(op.priority);
     message.header.properties.delay = std::chrono::milliseconds(op.delay);

@@ -16,10 +16,10 @@ TEST_F(Browse, Line23ShowsMessagesWithPositionsAndChangesNothing) {
   const CommandResult all = segue({"browse", "q"});
   EXPECT_EQ(all.code, 0) << all.err;
   EXPECT_EQ(all.out,
-            "#2  key q  1 B  {\"headers\":{\"odd\":1}}\n  1\n"
-            "#4  key q  1 B  {\"headers\":{\"odd\":1}}\n  3\n"
-            "#5  key q  1 B  {\"headers\":{\"odd\":0}}\n  4\n"
-            "#6  key q  1 B  {\"headers\":{\"odd\":1}}\n  5\n");
+            "#2  key q  1 B  unsettled  delivery count 0  {\"headers\":{\"odd\":1}}\n  1\n"
+            "#4  key q  1 B  ready  delivery count 0  {\"headers\":{\"odd\":1}}\n  3\n"
+            "#5  key q  1 B  ready  delivery count 0  {\"headers\":{\"odd\":0}}\n  4\n"
+            "#6  key q  1 B  ready  delivery count 0  {\"headers\":{\"odd\":1}}\n  5\n");
   EXPECT_EQ(segue({"browse", "q"}).out, all.out);
   const QueueDescription status = admin().queue_status("q").value();
   EXPECT_EQ(status.ready, 3u);
@@ -34,11 +34,13 @@ TEST_F(Browse, Line23AcceptsAFilterAStartPositionAndALimit) {
   ASSERT_NO_FATAL_FAILURE(publish_numbers("q", 6));
   EXPECT_EQ(
       segue({"browse", "q", "--filter", "header.odd=1", "--after", "2", "--headers-only"}).out,
-      "#4  key q  1 B  {\"headers\":{\"odd\":1}}\n#6  key q  1 B  {\"headers\":{\"odd\":1}}\n");
+      "#4  key q  1 B  ready  delivery count 0  {\"headers\":{\"odd\":1}}\n#6  key q  1 B  ready  "
+      "delivery count 0  {\"headers\":{\"odd\":1}}\n");
   EXPECT_EQ(
       segue({"browse", "q", "--count", "1", "--ndjson"}).out,
       "{\"queue\":\"q\",\"position\":\"1\",\"exchange\":\"\",\"routing_key\":\"q\",\"properties\":"
-      "{\"headers\":{\"odd\":0}},\"payload_bytes\":1,\"payload\":\"0\",\"payload_encoding\":"
+      "{\"headers\":{\"odd\":0}},\"state\":\"ready\",\"delivery_count\":0,\"payload_bytes\":1,"
+      "\"payload\":\"0\",\"payload_encoding\":"
       "\"string\"}\n");
   EXPECT_EQ(segue({"browse", "q", "--filter", "header.odd=2"}).code, 3);
   const CommandResult wrong = segue({"browse", "q", "--filter", "odd"});
@@ -64,6 +66,7 @@ TEST_F(Browse, Line23PositionsAreExactInALongQueueWithGaps) {
       ASSERT_TRUE(delivery->ack_confirmed().get());
     }
   }
+  for (int i = 1200; i < kMessages; ++i) ASSERT_TRUE(consumer.next(kLong));
   const CommandResult shown = segue({"browse", "q"});
   ASSERT_EQ(shown.code, 0) << shown.err;
   std::string expected;
@@ -71,7 +74,8 @@ TEST_F(Browse, Line23PositionsAreExactInALongQueueWithGaps) {
     if (i < 1200 && i % 100 == 3) continue;
     const std::string body = std::to_string(i);
     expected += "#" + std::to_string(i + 1) + "  key q  " + std::to_string(body.size()) +
-                " B  {\"headers\":{\"odd\":" + std::to_string(i % 2) + "}}\n  " + body + "\n";
+                " B  unsettled  delivery count 0  {\"headers\":{\"odd\":" + std::to_string(i % 2) +
+                "}}\n  " + body + "\n";
   }
   EXPECT_EQ(shown.out, expected);
 }

@@ -46,7 +46,8 @@ class TwoRouters : public ::testing::Test {
     return Connection::open(options).value();
   }
   /// Publishes through the second router. Returns true if the message reached a queue.
-  bool is_routed(const Message& message) {
+  bool is_routed(Message message) {
+    message.header.may_be_unroutable = true;
     const auto settled = other_->publisher().publish_confirmed(message).get();
     EXPECT_TRUE(settled) << settled.error().to_string();
     return settled && !settled->unroutable;

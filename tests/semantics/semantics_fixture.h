@@ -100,7 +100,7 @@ class Semantics : public ::testing::Test {
   PublishOutcome publish(const std::string& to, const std::string& key, const std::string& body,
                          const Table& headers = {}) {
     Message message = Message::to_exchange(to, key, body);
-    message.header.mandatory = true;
+    message.header.mandatory = message.header.may_be_unroutable = true;
     message.header.properties.headers = headers;
     return publish(std::move(message));
   }

@@ -155,6 +155,10 @@ class Admin {
     std::vector<std::uint64_t> positions;
     /// The due time of each message, in milliseconds since the Unix epoch. Set by browse_delayed().
     std::vector<std::int64_t> due_ms;
+    /// Each message's state, which is "ready", "unsettled" or "backoff", and its delivery count.
+    /// Empty for delayed messages and for a stream.
+    std::vector<std::string_view> states;
+    std::vector<std::uint32_t> delivery_counts;
     /// Pass this as `after` to fetch the next page.
     std::uint64_t through = 0;
     /// True if more messages may follow.

@@ -72,6 +72,16 @@ class Connection {
   Result<Consumer> subscribe(const std::string& queue, const ConsumerOptions& options,
                              Consumer::Handler handler);
 
+  /// Runs `handler` for each message of `queue`, on `options.concurrency` threads. Blocks until a
+  /// stop is requested. It then releases the prefetched messages, and waits for the running jobs.
+  ///
+  /// Acknowledges a message when the handler returns. If the handler throws, requeues the message
+  /// with the exception's text as its reason, after the queue's retry backoff or else 1 to 60
+  /// seconds. The handler may also settle the message itself. Never runs two jobs of one message
+  /// group at once, unless one has outlasted its consumer timeout. Returns an error if the
+  /// subscription or the connection ends before the stop.
+  Status serve(const std::string& queue, const ServeOptions& options,
+               const Consumer::Handler& handler);
   /// Subscribes to the messages that `exchange` routes from now on, as a ZeroMQ SUB socket does.
   /// They arrive through a temporary queue, which is declared again after a reconnect, and need no
   /// acknowledgement. Uses push mode if `handler` is set. Returns NOT_FOUND if the exchange does

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -21,7 +22,8 @@ struct ConsumerOptions {
   ///
   /// By default, the limit follows the application, which then buffers about a second of its own
   /// work. It starts at 1 and is at most 500. It also grows if the application waits for a message
-  /// while it holds all of them unsettled.
+  /// while it holds all of them unsettled. There is no limit if the queue has a tight length limit
+  /// or TTL. With the default, a requeued message also comes before the rest of its message group.
   std::optional<std::uint32_t> prefetch{};
   /// The maximum unsettled body bytes. A single larger message is still delivered. 0 means
   /// unlimited.
@@ -47,6 +49,16 @@ struct ConsumerOptions {
   std::function<void(const Error&)> on_cancelled{};
   /// Names the consumer in listings. With "x-stream-automatic-offset-tracking", a stream stores the
   /// position under this name.
+  std::string tag{};
+};
+
+/// Options for Connection::serve().
+struct ServeOptions {
+  /// The number of threads that run the handler. At least 1.
+  std::uint32_t concurrency = 1;
+  /// Ends serve() when a stop is requested.
+  std::stop_token stop{};
+  /// Names the consumer in listings.
   std::string tag{};
 };
 
@@ -114,6 +126,7 @@ class Consumer {
  private:
   friend class ConnectionCore;
   friend class ConsumerPoller;
+  friend class WorkerPool;
   Consumer(std::weak_ptr<ConnectionCore> connection, std::shared_ptr<ConsumerCore> core)
       : connection_(std::move(connection)), core_(std::move(core)) {}
 

@@ -42,14 +42,15 @@ class Delivery {
 
   /// Acknowledges the message, which removes it from the queue. Does nothing with `no_ack`.
   void ack() const;
-  /// Rejects the message without requeueing. It is dead-lettered or dropped.
-  void reject() const;
+  /// Rejects the message without requeueing. It is dead-lettered or dropped. A dead letter has the
+  /// first 500 bytes of the last `reason` that this function or requeue() was given.
+  void reject(std::string_view reason = {}) const;
   /// Returns the message to its original position and increments its delivery count. A quorum queue
   /// without a delivery limit puts the message at the back instead.
-  void requeue() const;
+  void requeue(std::string_view reason = {}) const;
   /// Like requeue(), but postpones redelivery by `delay` (at most ten years) instead of the queue's
   /// retry backoff.
-  void requeue(std::chrono::milliseconds delay) const;
+  void requeue(std::chrono::milliseconds delay, std::string_view reason = {}) const;
   /// Returns the message to its original position without incrementing its delivery count.
   void release() const;
   /// Restarts the ack timeout (x-consumer-timeout) without settling. Has no effect if the timeout
@@ -66,6 +67,7 @@ class Delivery {
  private:
   friend class Deliveries;
   friend class HeldDeliveries;
+  friend class WorkerPool;
   Delivery(std::shared_ptr<const DeliveredFrame> frame, std::uint32_t index)
       : frame_(std::move(frame)), index_(index) {}
 

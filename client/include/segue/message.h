@@ -58,6 +58,9 @@ struct MessageHeader {
   /// If true, a message that matches no queue is sent back through Publisher::on_return().
   bool mandatory = false;
   Properties properties;
+  /// A message for the default exchange is rejected with NO_ROUTE if its queue does not exist. If
+  /// this is true, or the queue is a reply address, the message is confirmed and discarded instead.
+  bool may_be_unroutable = false;
 
   bool operator==(const MessageHeader&) const = default;
 };

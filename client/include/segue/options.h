@@ -21,7 +21,7 @@ enum class WhenFull {
 enum class ConnectionState {
   kConnecting,  // there is no session, and the client keeps trying the routers
   kConnected,
-  kClosed,  // close() was called; the state never changes again
+  kClosed,  // by close(), or for a refused password; the state never changes again
 };
 
 /// Backpressure reported by the router, for example when a node is low on memory or disk space.
@@ -56,6 +56,12 @@ struct ConnectionOptions {
   /// The credentials, required if the cluster has users.
   std::string user;
   std::string password;
+  /// A file whose first line replaces `password`. It is read for each connection attempt, so the
+  /// password can change while the program runs.
+  ///
+  /// If the routers refuse a reconnect, the client keeps trying while it has this file or `token`.
+  /// With a fixed password, the connection closes with ACCESS_REFUSED after two minutes.
+  std::string password_file{};
   /// If set, returns the OAuth 2 token that replaces `user` and `password`. The router ends the
   /// session when the token expires, and the client reconnects with the next one. Runs on the I/O
   /// thread for each connection attempt, so it must return quickly. If it throws, that attempt

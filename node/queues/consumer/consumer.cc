@@ -52,6 +52,7 @@ void Consumer::subscribe(Queue& queue, const v1::Subscribe& request) {
   counts_headers_ = request.counts_headers();
   pauses_on_timeout_ = request.pauses_on_timeout();
   may_return_unsent_ = request.may_return_unsent();
+  is_worker_pool_ = request.is_worker_pool();
   priority_ = request.priority();
   session_ = request.session();
   window_bytes_ = request.window_bytes();
@@ -60,7 +61,7 @@ void Consumer::subscribe(Queue& queue, const v1::Subscribe& request) {
   set_prefetch(request.prefetch_count(), request.prefetch_bytes(), request.paused());
 }
 
-void Consumer::save(v1::MovedConsumer& moved) const {
+void Consumer::save(v1::MovedConsumer& moved, TimePoint now) const {
   v1::Subscribe& terms = *moved.mutable_terms();
   terms.set_queue_id(queue_id_.value);
   terms.set_no_ack(no_ack_);
@@ -76,6 +77,7 @@ void Consumer::save(v1::MovedConsumer& moved) const {
   terms.set_counts_headers(counts_headers_);
   terms.set_pauses_on_timeout(pauses_on_timeout_);
   terms.set_may_return_unsent(may_return_unsent_);
+  terms.set_is_worker_pool(is_worker_pool_);
   terms.set_session(session_);
   terms.set_subscribed_ms(subscribed_ms_);
   terms.set_activated_ms(activated_ms_);
@@ -93,6 +95,7 @@ void Consumer::save(v1::MovedConsumer& moved) const {
     saved.set_first_sequence(run.first.value);
     saved.set_count(run.count);
     saved.set_bytes(run.bytes);
+    saved.set_age_seconds(run.age_seconds(now));
   }
   for (const DeliveryWindow::Sent& sent : window_.in_flight()) {
     moved.add_in_flight_numbers(sent.last_number);
@@ -219,7 +222,8 @@ std::uint32_t Consumer::claim_credit(const MessageRun& run, std::uint32_t count,
   return 0;
 }
 
-std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs_ack) {
+std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs_ack,
+                                TimePoint now) {
   const std::uint64_t first = next_number_;
   next_number_ += run.count;
   if (!may_return_unsent_) last_counted_ = next_number_ - 1;
@@ -231,13 +235,14 @@ std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs
   }
   if (!needs_ack) return first;
   if (stream_) queue = kNoLane;
+  const std::int32_t second = Unacked::second_of(now);
   if (prefetch_bytes_ == 0) {
-    unacked_.add(first, {queue, run.first, run.count, bytes}, false);
+    unacked_.add(first, {queue, run.first, run.count, bytes, second}, false);
     return first;
   }
   for (std::uint32_t i = 0; i < run.count; ++i) {
-    unacked_.add(first + i, {queue, run.first.next(i), 1, run.batch->body_size(run.begin + i)},
-                 true);
+    unacked_.add(first + i,
+                 {queue, run.first.next(i), 1, run.batch->body_size(run.begin + i), second}, true);
   }
   return first;
 }

@@ -62,7 +62,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::int64_t activated_ms() const { return activated_ms_; }
 
   /// Fills in everything except `router`, for the shard's next leader.
-  void save(v1::MovedConsumer& moved) const;
+  void save(v1::MovedConsumer& moved, TimePoint now) const;
   /// Continues the delivery numbers and bytes in flight of `moved`. The consumer is then suspended:
   /// it has no credit until resume().
   void restore(const v1::MovedConsumer& moved);
@@ -122,6 +122,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   bool displaces() const { return displaces_; }
   /// Returns true if deliveries state their messages' offsets or positions.
   bool reports_positions() const { return reports_positions_; }
+  /// See v1::Consume.is_worker_pool.
+  bool is_worker_pool() const { return is_worker_pool_; }
   bool pauses_on_timeout() const { return pauses_on_timeout_; }
 
   /// Returns true if the prefetch limits and the window allow another delivery.
@@ -136,7 +138,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Assigns delivery numbers (tags) to the messages in `run` and returns the first. If
   /// `needs_ack`, tracks the messages as unacknowledged. A subscription requires that admits() has
   /// just admitted them.
-  std::uint64_t deliver(QueueId queue, const MessageRun& run, bool needs_ack);
+  std::uint64_t deliver(QueueId queue, const MessageRun& run, bool needs_ack, TimePoint now = {});
 
   std::uint64_t next_number() const { return next_number_; }
   Unacked& unacked() { return unacked_; }
@@ -208,6 +210,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   bool counts_headers_ = false;
   bool pauses_on_timeout_ = false;
   bool may_return_unsent_ = false;
+  bool is_worker_pool_ = false;
   std::int32_t priority_ = 0;
   std::uint32_t prefetch_count_ = 0;
   std::uint64_t prefetch_bytes_ = 0;

@@ -24,11 +24,15 @@ void MessageGroups::set_strict(bool is_strict) {
   for (auto& [key, group] : groups_) list(group);
 }
 
+bool MessageGroups::is_strict_for(const Consumer& consumer) const {
+  return is_strict_ || consumer.is_worker_pool();
+}
+
 MessageGroups::Claim MessageGroups::claim(Key key) const {
   const auto found = groups_.find(key);
   if (key == kNoGroup || found == groups_.end()) {
     Consumer* const keeper = kept_.owner(queue_, key);
-    return {is_strict_ && keeper != nullptr && key != kNoGroup, keeper};
+    return {keeper != nullptr && key != kNoGroup && is_strict_for(*keeper), keeper};
   }
   const Group& group = found->second;
   return {!group.deferred.empty() || is_blocked(group), group.owner};
@@ -183,7 +187,8 @@ Sequence MessageGroups::first_for(const Consumer& consumer) const {
   return Sequence{first};
 }
 
-std::uint32_t MessageGroups::run_length(Sequence first, std::uint32_t max_count) const {
+std::uint32_t MessageGroups::run_length(const Consumer& consumer, Sequence first,
+                                        std::uint32_t max_count) const {
   NumberRange range;
   if (!ungrouped_.empty() && ungrouped_.find_from(first.value, &range) &&
       range.first <= first.value) {
@@ -193,7 +198,7 @@ std::uint32_t MessageGroups::run_length(Sequence first, std::uint32_t max_count)
   auto at = tracked_.find(first.value);
   if (at == tracked_.end()) return 0;
   const Group* const group = at->second.group;
-  if (is_strict_) max_count = std::min(max_count, 1U);
+  if (is_strict_for(consumer)) max_count = std::min(max_count, 1U);
   std::uint32_t count = 0;
   while (count < max_count && at != tracked_.end() && at->first == first.value + count &&
          at->second.group == group && at->second.state == State::kDeferred) {

@@ -56,7 +56,8 @@ class MessageGroups {
 
   /// Switches strict order on or off.
   void set_strict(bool is_strict);
-  bool is_strict() const { return is_strict_; }
+  /// Returns true if `consumer` may have only one unsettled delivery of each group.
+  bool is_strict_for(const Consumer& consumer) const;
 
   /// Specifies which consumer may receive the next new message of a group.
   struct Claim {
@@ -100,7 +101,7 @@ class MessageGroups {
   Sequence first_for(const Consumer& consumer) const;
   /// Returns how many skipped or requeued messages can be delivered as one batch, up to
   /// `max_count`. A batch starts at `first` and holds consecutive messages of the same group.
-  std::uint32_t run_length(Sequence first, std::uint32_t max_count) const;
+  std::uint32_t run_length(const Consumer& consumer, Sequence first, std::uint32_t max_count) const;
   /// Returns the group of a skipped, requeued or unacknowledged message, or kNoGroup.
   Key key_at(Sequence sequence) const;
 
@@ -159,7 +160,7 @@ class MessageGroups {
 
   Group& group_of(Key key);
   bool is_blocked(const Group& group) const {
-    return group.in_backoff > 0 || (is_strict_ && group.owner != nullptr);
+    return group.in_backoff > 0 || (group.owner != nullptr && is_strict_for(*group.owner));
   }
   std::size_t deferred_in(Key key) const;
   void add(std::uint64_t sequence, Group& group, State state);

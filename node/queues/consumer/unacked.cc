@@ -13,7 +13,11 @@ void Unacked::add(std::uint64_t number, Run run, bool exact) {
     const bool adjoins = last_number + last.count == number && last.queue == run.queue &&
                          last.first.value + last.count == run.first.value;
     const bool same_size = last.bytes * run.count == run.bytes * last.count;
-    if (adjoins && (same_size || !exact)) {
+    // A consumer that holds messages for hours must not need an entry for each second.
+    constexpr std::size_t kMaxTimedRuns = 256;
+    const bool same_time =
+        last.delivered_second == run.delivered_second || runs_.size() >= kMaxTimedRuns;
+    if (adjoins && same_time && (same_size || !exact)) {
       last.count += run.count;
       last.bytes += run.bytes;
       return;
@@ -48,7 +52,7 @@ std::uint64_t Unacked::take(NumberRange numbers, std::vector<Run>& taken, const 
     const std::uint64_t before_bytes = each * before;
     const std::uint64_t after_bytes = each * after;
     Run part{run.queue, run.first.next(before), cut, run.bytes - before_bytes - after_bytes};
-    const Run remainder{run.queue, part.first.next(cut), after, after_bytes};
+    const Run remainder{run.queue, part.first.next(cut), after, after_bytes, run.delivered_second};
     ++runs;
     messages += cut;
     count_ -= cut;

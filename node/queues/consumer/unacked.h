@@ -6,6 +6,7 @@
 #include <map>
 #include <vector>
 
+#include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/base/range_set.h"
 
@@ -21,10 +22,19 @@ class Unacked {
     QueueId queue;
     Sequence first;
     std::uint32_t count = 0;
-    std::uint64_t bytes = 0;  // total body size
+    std::uint64_t bytes = 0;            // total body size
+    std::int32_t delivered_second = 0;  // see second_of()
+
+    std::uint32_t age_seconds(TimePoint now) const {
+      return static_cast<std::uint32_t>(second_of(now) - delivered_second);
+    }
 
     NumberRange sequences() const { return {first.value, first.value + count - 1}; }
   };
+
+  static std::int32_t second_of(TimePoint time) {
+    return static_cast<std::int32_t>(time.time_since_epoch() / std::chrono::seconds(1));
+  }
 
   /// Adds the deliveries in `run`, numbered from `number`. Delivery numbers must increase.
   ///

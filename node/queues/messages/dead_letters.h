@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "common/base/range_set.h"
@@ -23,6 +24,7 @@ class DeadLetters {
     std::uint64_t first_number = 0;
     v1::DeadReason reason = v1::DEAD_REASON_UNSPECIFIED;
     std::int64_t time_ms = 0;
+    std::string error = {};  // the last reason that a consumer has given
 
     std::uint64_t last_number() const { return first_number + sequences.count() - 1; }
   };

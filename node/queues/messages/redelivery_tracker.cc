@@ -7,6 +7,8 @@ void RedeliveryTracker::erase(NumberRange range) {
   counts_.edit().applied.erase(range);
   counts_.edit().retried.erase(range);
   counts_.edit().released.remove(range);
+  counts_.edit().suspects.remove(range);
+  acquit(range);
 }
 
 bool RedeliveryTracker::any_redelivered(const MessageRun& run) const {

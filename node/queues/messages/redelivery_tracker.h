@@ -41,6 +41,15 @@ class RedeliveryTracker {
   void on_released(NumberRange range) { counts_.edit().released.add(range); }
   /// Notes that the next requeue of the messages is an OUTCOME_RETRY. This is not logged.
   void on_retried(NumberRange range) { counts_.edit().retried.increment(range); }
+  /// Notes that the messages were unsettled when a client crashed. This is not logged.
+  void on_suspected(NumberRange range) { counts_.edit().suspects.add(range); }
+  bool is_suspect(Sequence sequence) const { return counts_->suspects.contains(sequence.value); }
+  /// Notes that the message's latest crash was probably its own fault. This is not logged either.
+  void on_accused(Sequence sequence) {
+    counts_.edit().accused.add({sequence.value, sequence.value});
+  }
+  bool is_accused(Sequence sequence) const { return counts_->accused.contains(sequence.value); }
+  void acquit(NumberRange range) { counts_.edit().accused.remove(range); }
   void erase(NumberRange range);
 
   bool any_redelivered(const MessageRun& run) const;
@@ -65,9 +74,12 @@ class RedeliveryTracker {
     DeliveryCounts proposed;
     DeliveryCounts retried;
     RangeSet released;
+    RangeSet suspects;
+    RangeSet accused;  // a subset of `suspects`
 
     bool empty() const {
-      return applied.empty() && proposed.empty() && retried.empty() && released.empty();
+      return applied.empty() && proposed.empty() && retried.empty() && released.empty() &&
+             suspects.empty();
     }
   };
 

@@ -287,10 +287,11 @@ Step DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& ra
                                   const MessageRun& run) {
   const std::uint32_t number = run.batch->header_number(run.begin);
   if (rewritten_.batch == run.batch && rewritten_.header_number == number &&
-      rewritten_.reason == range.reason && rewritten_.time_ms == range.time_ms) {
+      rewritten_.reason == range.reason && rewritten_.time_ms == range.time_ms &&
+      rewritten_.error == range.error) {
     return Step::kDone;
   }
-  rewritten_ = {run.batch, number, range.reason, range.time_ms};
+  rewritten_ = {run.batch, number, range.reason, range.time_ms, range.error};
   const Lane& lane = turn.lane;
   v1::MessageHeader header;
   const std::string_view bytes = run.batch->header(run.begin);
@@ -298,7 +299,8 @@ Step DeadLetterForwarder::rewrite(const Turn& turn, const DeadLetters::Range& ra
   if (to == nullptr || !header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return Step::kDone;
   }
-  add_death({lane.queue_name(), lane.queue_settings().public_id, range.reason, range.time_ms},
+  add_death({lane.queue_name(), lane.queue_settings().public_id, range.reason, range.time_ms,
+             range.error},
             header);
   header.set_exchange(to->exchange);
   if (to->routing_key) {

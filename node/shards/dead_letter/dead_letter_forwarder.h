@@ -88,6 +88,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
     std::uint32_t header_number = 0;
     v1::DeadReason reason = v1::DEAD_REASON_UNSPECIFIED;
     std::int64_t time_ms = 0;
+    std::string error{};
     bool forms_cycle = false;
     bool multiplies = false;
     std::string header{};

@@ -143,6 +143,9 @@ void add_death(const Death& death, v1::MessageHeader& header) {
     same = new_entry(death, reason, header,
                      kMaxDeathBytesWithKeys - std::min(used, kMaxDeathBytesWithKeys));
   }
+  Fields& entry_fields = *same->mutable_table_value()->mutable_fields();
+  entry_fields.erase("error");
+  if (!death.error.empty()) entry_fields["error"].set_string_value(std::string(death.error));
   // The TTL and delay must not apply again in the target queue.
   header.mutable_properties()->clear_expiration();
   if (header.properties().has_mqtt())

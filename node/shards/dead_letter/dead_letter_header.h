@@ -14,6 +14,7 @@ struct Death {
   QueueId queue_id;
   v1::DeadReason reason = v1::DEAD_REASON_REJECTED;
   std::int64_t time_ms = 0;
+  std::string_view error = {};  // the last reason that a consumer has given
 };
 
 /// Records `death` in the x-death and x-last-death-* headers. On the first death since the message

@@ -14,7 +14,7 @@ std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Queu
     if (peer == peers.end()) peer = peers.insert(peer, consumer->peer());
     v1::MovedConsumer& moved = *state.add_consumers();
     moved.set_router(static_cast<std::uint32_t>(peer - peers.begin()));
-    consumer->save(moved);
+    consumer->save(moved, subscriptions_.now());
     *moved.mutable_kept_keys() = queues_.kept_keys().keys_of(*consumer);
     queues_.kept_keys().remove(*consumer, moved.kept_keys());
     const Queue* queue = consumer->candidate_of();
@@ -76,8 +76,9 @@ void ConsumerHandover::restore_unacked(Consumer& consumer, const v1::MovedConsum
                                        Restored& restored) {
   std::uint64_t previous = 0;
   for (const v1::UnackedRun& saved : moved.unacked()) {
-    const Unacked::Run run{QueueId{saved.lane()}, Sequence{saved.first_sequence()}, saved.count(),
-                           saved.bytes()};
+    const Unacked::Run run{
+        QueueId{saved.lane()}, Sequence{saved.first_sequence()}, saved.count(), saved.bytes(),
+        Unacked::second_of(subscriptions_.now() - std::chrono::seconds(saved.age_seconds()))};
     const NumberRange numbers{saved.first_number(), saved.first_number() + run.count - 1};
     const NumberRange sequences = run.sequences();
     Lane* lane = queues_.find(run.queue);

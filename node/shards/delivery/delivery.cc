@@ -201,7 +201,8 @@ void Delivery::add_to_frames(const LaneMessages& messages, Consumer& consumer, M
         std::max(messages_within(run, run.count, room, header_bytes), open.frame.empty() ? 1u : 0u);
     if (count > 0) {
       const MessageRun part = run.part(0, count);
-      open.frame.add(consumer.deliver(messages.id(), part, !consumer.no_ack()), messages, part);
+      open.frame.add(consumer.deliver(messages.id(), part, !consumer.no_ack(), clock_.now),
+                     messages, part);
       if (consumer.reports_positions()) open.frame.add_offsets(messages.id(), part);
       if (const QueueSettings& settings = consumer.queue()->settings;
           settings.kind.has_groups() && !consumer.no_ack())

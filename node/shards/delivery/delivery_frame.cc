@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/messages/wire_write.h"
+#include "node/queues/queue.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::node {
@@ -21,6 +22,11 @@ void DeliveryFrame::add(std::uint64_t first_number, const LaneMessages& messages
       if (const std::uint32_t count = messages.redeliveries().delivery_count(sequence); count > 0) {
         counts_.resize(at);
         counts_.push_back(count);
+      }
+      if (messages.redeliveries().is_suspect(sequence)) {
+        suspects_.add({first_number + i, first_number + i});
+        suspects_count_ =
+            std::max(suspects_count_, messages.redeliveries().delivery_count(sequence));
       }
       if (const std::uint32_t count = messages.redeliveries().retry_count(sequence); count > 0) {
         retry_counts_.resize(at);
@@ -70,6 +76,17 @@ DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer) {
     if (consumer.stream() != nullptr) built.delivery.set_next_offset(offsets_.back() + 1);
     offsets_.clear();
   }
+  if (const Queue* const queue = consumer.queue()) {
+    if (!keys_.empty() && (!queue->settings.kind.is_strict || consumer.is_worker_pool()))
+      wire::append_number(batch, Raw::kClientKeepsOrderFieldNumber, 1);
+    if (!suspects_.empty()) {
+      const std::uint32_t limit = queue->settings.delivery_limit.value_or(0);
+      write_ranges(suspects_.ranges(), built.delivery.mutable_suspects());
+      built.delivery.set_needs_trial(limit > 0 && suspects_count_ >= limit);
+    }
+  }
+  suspects_.clear();
+  suspects_count_ = 0;
   for (const std::uint64_t key : keys_) built.delivery.add_keys(key);
   keys_.clear();
   built.delivery.set_consumer(consumer.number());

@@ -44,6 +44,8 @@ class DeliveryFrame {
   std::vector<std::uint32_t> retry_counts_;
   std::vector<std::uint64_t> offsets_;
   std::vector<std::uint64_t> keys_;
+  RangeSet suspects_;                 // delivery numbers
+  std::uint32_t suspects_count_ = 0;  // the highest delivery count among them
 };
 
 }  // namespace segue::node

@@ -39,8 +39,8 @@ void GroupReader::admit(Next& next, std::uint64_t room, Mode mode) {
 void GroupReader::truncate_to_recipient(const Lane& lane, Next& next, Consumer& consumer,
                                         Mode mode) {
   MessageRun& run = next.next.run;
-  const bool takes_each_key_once =
-      lane.groups->is_strict() && next.recipient != nullptr && !next.recipient->no_ack();
+  const bool takes_each_key_once = next.recipient != nullptr && !next.recipient->no_ack() &&
+                                   lane.groups->is_strict_for(*next.recipient);
   const auto has_same_recipient = [&](std::string_view header) {
     const MessageGroups::Key key = lane.queue_settings().key_source->hash(header);
     if (takes_each_key_once && key != MessageGroups::kNoGroup &&
@@ -82,7 +82,8 @@ GroupReader::Next GroupReader::next(Lane& lane, Consumer& consumer, std::uint32_
     // Messages that were requeued, or skipped because their group was busy, are older than the rest
     // of the queue. Try them first.
     if (const Sequence known = groups.first_for(consumer); known > Sequence{0}) {
-      Next found{shard.settler.next_at(lane, known, groups.run_length(known, limit)), &consumer};
+      Next found{shard.settler.next_at(lane, known, groups.run_length(consumer, known, limit)),
+                 &consumer};
       if (found.next.wait == LaneMessages::Wait::kEmpty) {
         groups.on_removed({known.value, known.value});  // the message was discarded as corrupt
         continue;

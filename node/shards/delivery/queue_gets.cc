@@ -114,7 +114,7 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
   std::vector<SharedBytes> bodies;
   if (run.count > 0) {
     LaneMessages& messages = lane.messages;
-    const std::uint64_t number = consumer.deliver(messages.id(), run, !get.no_ack);
+    const std::uint64_t number = consumer.deliver(messages.id(), run, !get.no_ack, clock_.now);
     DeliveryFrame frame;
     frame.add(number, messages, run);
     if (!get.no_ack && lane.groups) frame.add_keys(*lane.queue_settings().key_source, run);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/messages/expiry.h"
+#include "common/messages/failure_reason.h"
 #include "node/base/status_error.h"
 
 namespace segue::node {
@@ -42,6 +43,7 @@ void update_pins(StreamCursor& cursor, const std::vector<Unacked::Run>& runs, v1
 
 SettleHandler::Work::Work(PeerId peer_id, const v1::PeerSettle& settle)
     : peer(peer_id), consumer(settle.consumer()), confirm_id(settle.confirm_id()) {
+  if (settle.has_crash()) crash = settle.crash();
   tags.reserve(static_cast<std::size_t>(settle.settled_size()));
   for (const v1::SettledTags& part : settle.settled()) {
     const bool is_retry = part.outcome() == v1::OUTCOME_RETRY;
@@ -49,7 +51,8 @@ SettleHandler::Work::Work(PeerId peer_id, const v1::PeerSettle& settle)
                     is_retry ? v1::OUTCOME_REQUEUE : part.outcome(),
                     part.delay_ms(),
                     part.unseen(),
-                    is_retry});
+                    is_retry,
+                    failure_reason(part.reason())});
   }
 }
 
@@ -169,11 +172,22 @@ void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, st
     store_position(consumer, work);
     consumer.stream()->has_skipped = true;
   }
+  if (work.crash && !work.verdict && !consumer.unacked().empty())
+    work.verdict.emplace(queues_, consumer.unacked(), *work.crash);
   std::vector<Unacked::Run> runs;
   const std::size_t ranges_before = consumer.unacked().ranges();
   work.settled += subscriptions_.take(consumer, numbers, budget, runs);
   if (consumer.stream() != nullptr) update_pins(*consumer.stream(), runs, tags.outcome);
-  settle_runs(runs, work);
+  if (tags.reason.empty()) {
+    settle_runs(consumer, runs, work);
+  } else {
+    // Settle each run at once, because only a few reasons are remembered.
+    for (const Unacked::Run& run : runs) {
+      if (const Lane* const lane = queues_.find(run.queue))
+        shards_.of(*lane).settler.failure_reasons().set(run.queue, run.sequences(), tags.reason);
+      settle_runs(consumer, {run}, work);
+    }
+  }
   consumer.trim_ack_deadlines();
 
   // Deliveries stop at max_ranges(), but a consumer without a prefetch limit may already hold
@@ -211,15 +225,19 @@ Step SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work,
   return all ? Step::kDone : Step::kRetryLater;
 }
 
-void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& work) {
+void SettleHandler::settle_runs(const Consumer& consumer, const std::vector<Unacked::Run>& runs,
+                                Work& work) {
   const Tags& tags = work.tags[work.next];
   for (std::size_t i = 0; tags.is_retry && i < runs.size(); ++i) {
     if (Lane* lane = queues_.find(runs[i].queue))
       lane->messages.redeliveries().on_retried(runs[i].sequences());
   }
   if (tags.outcome == v1::OUTCOME_REQUEUE) {
+    const RequeueCause requested =
+        consumer.is_worker_pool() ? RequeueCause::kWorkerFailed : RequeueCause::kRequested;
     subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms),
-                           /*requested=*/!tags.unseen, work.paused);
+                           tags.unseen ? RequeueCause::kAbandoned : requested, work.paused,
+                           work.verdict && tags.unseen ? &*work.verdict : nullptr);
   }
   // A release requeues messages without raising their delivery counts. It needs no log record,
   // because a restart requeues unsettled messages anyway.

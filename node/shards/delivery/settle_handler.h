@@ -32,6 +32,7 @@ class SettleHandler {
     std::uint64_t delay_ms;
     bool unseen;
     bool is_retry;  // the outcome was OUTCOME_RETRY, and has been replaced by OUTCOME_REQUEUE
+    std::string reason;
   };
   /// A settle request and its progress.
   struct Work {
@@ -50,6 +51,8 @@ class SettleHandler {
     /// iterations, extend() continues after this tag.
     std::uint64_t extended = 0;
     Subscriptions::PausedQueues paused{};
+    std::optional<v1::Crash> crash{};
+    std::optional<CrashVerdict> verdict{};
     /// Set if this request changed a durable queue. The reply then waits for the shard to commit.
     Shard* shard = nullptr;
     bool sync = false;
@@ -66,7 +69,7 @@ class SettleHandler {
   /// Gives the consumer more time to acknowledge the delivery tags in `numbers`. `budget` limits
   /// how many ranges of tags one call handles.
   Step extend(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget);
-  void settle_runs(const std::vector<Unacked::Run>& runs, Work& work);
+  void settle_runs(const Consumer& consumer, const std::vector<Unacked::Run>& runs, Work& work);
   /// Stores the position of a named reader of a stream.
   void store_position(const Consumer& consumer, Work& work);
   void reply(const Work& work);

@@ -74,6 +74,22 @@ std::uint64_t Subscriptions::session_holding(const Lane& lane, Sequence sequence
   return 0;
 }
 
+const Consumer* Subscriptions::oldest_holder(const Queue& queue) const {
+  const auto delivered_at = [](const Consumer& consumer) {
+    const Unacked::Run& oldest = consumer.unacked().by_number().begin()->second;
+    return std::pair(oldest.delivered_second, oldest.first);
+  };
+  const Consumer* holder = nullptr;
+  for (const auto& [id, peer] : peers_) {
+    for (const auto& [number, consumer] : peer.consumers) {
+      if (consumer->queue_id() != queue.messages.id() || consumer->unacked().empty()) continue;
+      if (holder == nullptr || delivered_at(*consumer) < delivered_at(*holder))
+        holder = consumer.get();
+    }
+  }
+  return holder;
+}
+
 Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number, const Queue& queue) {
   auto& consumer = peer_of(peer).consumers[number];
   if (!consumer)
@@ -331,6 +347,9 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
 }
 
 void Subscriptions::offer(Queue& queue, Consumer& consumer) {
+  // A client that resumes after releasing a group's messages must get those first. The end of the
+  // consumer's tasks offers it again.
+  if (queue.groups && !consumer.in_ring() && !consumer.tasks().empty()) return;
   if (consumer.has_credit()) {
     queue.readers->ring.offer(consumer);
     notify_groups(queue, &MessageGroups::on_credit, consumer);
@@ -530,7 +549,8 @@ void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms
         std::min(consumer.last_possibly_seen(),
                  terms.has_counted_through() ? terms.counted_through() : UINT64_MAX);
     requeue_all(consumer, terms.interrupted() ? 0 : last_counted,
-                terms.has_unsent_after() ? terms.unsent_after() : UINT64_MAX);
+                terms.has_unsent_after() ? terms.unsent_after() : UINT64_MAX,
+                terms.has_crash() ? std::optional(terms.crash()) : std::nullopt);
   }
   if (terms.hand_over()) remove_candidate(consumer);
   if (terms.requeue() || !holds_messages(consumer)) forget(consumer);
@@ -765,42 +785,47 @@ std::uint64_t Subscriptions::take(Consumer& consumer, NumberRange numbers, std::
 
 void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<NumberRange> numbers,
                                              bool timed_out, std::uint64_t last_counted,
-                                             std::uint64_t last_sent) {
+                                             std::uint64_t last_sent,
+                                             std::optional<v1::Crash> crash) {
   struct Return {
     std::vector<NumberRange> numbers;
     std::size_t next = 0;
     std::uint64_t messages = 0;
     PausedQueues queues{};
+    std::optional<CrashVerdict> verdict{};
   };
   const auto all = std::make_shared<Return>(Return{std::move(numbers)});
   // Pause the queue now, because the task below may start later. Otherwise the next single active
   // consumer could receive newer messages ahead of the requeued ones.
   if (!consumer.unacked().empty()) begin_requeue(consumer.unacked().first_queue(), all->queues);
-  add_task(consumer,
-           [this, &consumer, all, timed_out, last_counted, last_sent](std::size_t& budget) {
-             for (; all->next < all->numbers.size(); ++all->next) {
-               if (budget == 0) return Step::kRetryLater;
-               if (timed_out && all->messages == 0)
-                 report_timeout(consumer, all->numbers[all->next]);
-               if (consumer.stream() != nullptr) consumer.stream()->has_skipped = true;
-               std::vector<Unacked::Run> runs;
-               all->messages += take(consumer, all->numbers[all->next], budget, runs);
-               if (all->numbers[all->next].first <= last_counted) {
-                 requeue(runs, 0, /*requested=*/false, all->queues);
-               } else {
-                 release(runs, all->queues, /*unseen=*/all->numbers[all->next].first > last_sent);
-               }
-               if (budget == 0) return Step::kRetryLater;
-             }
-             if (timed_out && all->messages > 0 && !all->queues.empty())
-               log_timeout(consumer, *all->queues.begin(), all->messages);
-             end_requeue(all->queues);
-             return Step::kDone;
-           });
+  add_task(consumer, [this, &consumer, all, timed_out, last_counted, last_sent,
+                      crash = std::move(crash)](std::size_t& budget) {
+    // The consumer's earlier settles have been applied by now.
+    if (crash && !all->verdict && !consumer.unacked().empty())
+      all->verdict.emplace(queues_, consumer.unacked(), *crash);
+    for (; all->next < all->numbers.size(); ++all->next) {
+      if (budget == 0) return Step::kRetryLater;
+      if (timed_out && all->messages == 0) report_timeout(consumer, all->numbers[all->next]);
+      if (consumer.stream() != nullptr) consumer.stream()->has_skipped = true;
+      std::vector<Unacked::Run> runs;
+      all->messages += take(consumer, all->numbers[all->next], budget, runs);
+      if (all->numbers[all->next].first <= last_counted) {
+        requeue(runs, 0, RequeueCause::kAbandoned, all->queues,
+                all->verdict ? &*all->verdict : nullptr);
+      } else {
+        release(runs, all->queues, /*unseen=*/all->numbers[all->next].first > last_sent);
+      }
+      if (budget == 0) return Step::kRetryLater;
+    }
+    if (timed_out && all->messages > 0 && !all->queues.empty())
+      log_timeout(consumer, *all->queues.begin(), all->messages);
+    end_requeue(all->queues);
+    return Step::kDone;
+  });
 }
 
 void Subscriptions::requeue_all(Consumer& consumer, std::uint64_t last_counted,
-                                std::uint64_t last_sent) {
+                                std::uint64_t last_sent, std::optional<v1::Crash> crash) {
   if (consumer.unacked().empty()) return;
   const std::uint64_t last = consumer.next_number() - 1;
   last_sent = std::min(last_sent, last);
@@ -809,7 +834,8 @@ void Subscriptions::requeue_all(Consumer& consumer, std::uint64_t last_counted,
   if (last_counted > 0) numbers.push_back({1, last_counted});
   if (last_counted < last_sent) numbers.push_back({last_counted + 1, last_sent});
   if (last_sent < last) numbers.push_back({last_sent + 1, last});
-  requeue_unsettled_ranges(consumer, std::move(numbers), false, last_counted, last_sent);
+  requeue_unsettled_ranges(consumer, std::move(numbers), false, last_counted, last_sent,
+                           std::move(crash));
 }
 
 Lane* Subscriptions::begin_requeue(QueueId queue, PausedQueues& queues) {
@@ -821,12 +847,17 @@ Lane* Subscriptions::begin_requeue(QueueId queue, PausedQueues& queues) {
 }
 
 void Subscriptions::requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms,
-                            bool requested, PausedQueues& queues) {
+                            RequeueCause cause, PausedQueues& queues, CrashVerdict* verdict) {
   for (const Unacked::Run& run : runs) {
     Lane* lane = begin_requeue(run.queue, queues);
     if (lane == nullptr) continue;
     lane->messages.end_unacked(run.count);
-    shards_.of(*lane).settler.requeue(*lane, run.sequences(), backoff_ms, requested);
+    ShardSettler& settler = shards_.of(*lane).settler;
+    if (verdict != nullptr) {
+      verdict->requeue(settler, *lane, run.sequences());
+    } else {
+      settler.requeue(*lane, run.sequences(), backoff_ms, cause);
+    }
   }
 }
 

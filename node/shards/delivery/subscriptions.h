@@ -22,6 +22,7 @@
 #include "node/queues/consumer/consumer.h"
 #include "node/queues/queue_table.h"
 #include "node/shards/delivery/awaited_routers.h"
+#include "node/shards/delivery/crash_verdict.h"
 #include "node/shards/delivery/deferred_subscriptions.h"
 #include "node/shards/delivery/delivery_rates.h"
 #include "node/shards/delivery/displacement_order.h"
@@ -87,6 +88,10 @@ class Subscriptions {
   Consumer* find(PeerId peer, std::uint64_t number);
   /// Returns the session that has yet to settle a message, or 0. Visits all consumers.
   std::uint64_t session_holding(const Lane& lane, Sequence sequence) const;
+  /// Returns the consumer that holds the queue's oldest unsettled delivery, or null. It may be
+  /// cancelled, or belong to a session's gets. Visits all consumers of the node.
+  const Consumer* oldest_holder(const Queue& queue) const;
+  TimePoint now() const { return clock_.now; }
   /// Returns the pseudo-consumer that tracks a session's gets, creating it on first use. Returns
   /// null if `number` belongs to a subscription or to another shard.
   Consumer* find_for_gets(PeerId peer, std::uint64_t number, const Queue& queue);
@@ -122,9 +127,9 @@ class Subscriptions {
   /// overtaking those being requeued.
   using PausedQueues = std::set<QueueId>;
   /// Requeues the deliveries obtained from take(). Pauses the affected queues and records them in
-  /// `queues`, which the caller must pass to end_requeue(). For `requested`, see ShardSettler.
-  void requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms, bool requested,
-               PausedQueues& queues);
+  /// `queues`, which the caller must pass to end_requeue(). `verdict` is set after a crash.
+  void requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms, RequeueCause cause,
+               PausedQueues& queues, CrashVerdict* verdict = nullptr);
   /// Acts like requeue(), but does not increment the delivery counts. The messages are flagged as
   /// redelivered unless `unseen` is set.
   void release(const std::vector<Unacked::Run>& runs, PausedQueues& queues, bool unseen = false);
@@ -194,14 +199,16 @@ class Subscriptions {
   void offer_active(Queue& queue);
   /// Requeues the consumer's unsettled deliveries in `numbers` at their original positions. Logs a
   /// warning if `timed_out` is set. Ranges after `last_counted` keep their delivery counts, and
-  /// those after `last_sent` are not flagged as redelivered either. May destroy `consumer`.
+  /// those after `last_sent` are not flagged as redelivered either. For `crash`, see
+  /// v1::Unsubscribe. May destroy `consumer`.
   void requeue_unsettled_ranges(Consumer& consumer, std::vector<NumberRange> numbers,
                                 bool timed_out, std::uint64_t last_counted = UINT64_MAX,
-                                std::uint64_t last_sent = UINT64_MAX);
+                                std::uint64_t last_sent = UINT64_MAX,
+                                std::optional<v1::Crash> crash = {});
   /// Requeues all of the consumer's unsettled deliveries. Only the tags up to `last_counted` count
   /// as failed deliveries, and only those up to `last_sent` may have reached the client.
   void requeue_all(Consumer& consumer, std::uint64_t last_counted,
-                   std::uint64_t last_sent = UINT64_MAX);
+                   std::uint64_t last_sent = UINT64_MAX, std::optional<v1::Crash> crash = {});
   /// Pauses deliveries from `queue` until end_requeue(), and records the pause in `queues`. Returns
   /// the sub-queue (Lane) to requeue into, or null if the queue was deleted.
   Lane* begin_requeue(QueueId queue, PausedQueues& queues);

@@ -6,6 +6,19 @@
 
 namespace segue::node {
 
+namespace {
+
+void add_states(const LaneMessages& messages, const MessageRun& run, v1::BrowseOk& browsed) {
+  for (Sequence sequence = run.first; sequence <= run.last(); sequence = sequence.next()) {
+    browsed.add_states(messages.is_in_backoff(sequence)  ? v1::BrowseOk::STATE_IN_BACKOFF
+                       : messages.is_delivered(sequence) ? v1::BrowseOk::STATE_UNSETTLED
+                                                         : v1::BrowseOk::STATE_READY);
+    browsed.add_delivery_counts(messages.redeliveries().delivery_count(sequence));
+  }
+}
+
+}  // namespace
+
 void BrowseReplies::send(const BrowsePage& page, const std::vector<MessageRun>& runs,
                          std::uint64_t through, bool more, CreditClaim* claim) {
   v1::QueueReply reply;
@@ -20,7 +33,10 @@ void BrowseReplies::send(const BrowsePage& page, const std::vector<MessageRun>& 
   std::vector<SharedBytes> bodies;
   if (!runs.empty()) {
     MessageBatchBuilder builder(MessageBatchBuilder::Reader::kConsumer);
+    const Lane* const lane = page.delayed ? nullptr : queues_.find(page.queue);
+    const bool has_states = lane != nullptr && !lane->queue_settings().kind.is_stream();
     for (const MessageRun& run : runs) {
+      if (has_states) add_states(lane->messages, run, browsed);
       builder.add(run.batch, run.begin, run.count);
       const std::uint64_t lanes = page.lanes_before << BrowsePage::kLanesShift;
       v1::Range& positions = *browsed.add_positions();

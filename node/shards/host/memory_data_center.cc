@@ -101,14 +101,15 @@ struct DiskBackedParts {
         key_browse(damage, queues, credit, memory, output, clock),
         browse(damage, queues, key_browse, output, clock),
         key_scan(disk, damage, queues, shards, subscriptions, clock),
+        oldest_delivery(damage, queues, subscriptions, output),
         indexer(disk, damage, queues, shards, clock, log),
         key_prefixes(queues, memory.shares(), clock),
         collection(disk, queues, shards, checkpointer),
         backups({"", options.free_disk_limit, options.backup_bytes_per_second,
                  options.backup_directory},
                 context, shards),
-        requests(disk, queues, shards, gets, browse, key_scan, collection, unused, tasks, output,
-                 clock),
+        requests(disk, queues, shards, gets, browse, key_scan, oldest_delivery, collection, unused,
+                 tasks, output, clock),
         delivery(queues, shards, subscriptions, output, read_ahead, streams, gets, rates, clock),
         dead_letters({options.dead_letter_batch_bytes}, damage, queues, shards, memory, clock, log),
         producers(options.producer_window, shards, memory, log),
@@ -141,6 +142,7 @@ struct DiskBackedParts {
   KeyBrowse key_browse;
   QueueBrowse browse;
   KeyScan key_scan;
+  OldestDelivery oldest_delivery;
   LastValueIndexer indexer;
   KeyPrefixScan key_prefixes;
   ManualCollection collection;

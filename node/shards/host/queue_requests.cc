@@ -228,12 +228,14 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       if (const std::string& after = request.status().readers_after();
           queue->settings.kind.is_stream() && !after.empty())
         list_readers(*queue, after, *reply.mutable_queue()->mutable_stream());
-      if (request.status().diagnose()) {
+      if (policies_ != nullptr) policies_->describe(queue->messages.id(), *reply.mutable_queue());
+      if (!request.status().diagnose()) break;
+      if (!request.status().hides_keys()) {
         queue->traffic->keys->describe(clock_.now, *reply.mutable_queue());
         key_scan_.describe(*queue, *reply.mutable_queue());
       }
-      if (policies_ != nullptr) policies_->describe(queue->messages.id(), *reply.mutable_queue());
-      break;
+      return oldest_.send_with_status(peer, *queue, std::move(reply),
+                                      request.status().hides_keys());
     case v1::QueueRequest::kCheckDelete:
       check_delete(request.check_delete(), *queue, reply);
       break;

@@ -9,6 +9,7 @@
 #include "node/shards/host/host_statistics.h"
 #include "node/shards/host/key_scan.h"
 #include "node/shards/host/manual_collection.h"
+#include "node/shards/host/oldest_delivery.h"
 #include "node/shards/host/queue_browse.h"
 #include "node/shards/host/queue_sampler.h"
 #include "node/shards/retention/unused_queues.h"
@@ -26,14 +27,15 @@ class QueueRequests {
   /// The references must outlive this object.
   QueueRequests(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards,
                 QueueGets& gets, QueueBrowse& browse, const KeyScan& key_scan,
-                ManualCollection& collection, UnusedQueues& unused, IncrementalTaskQueue& tasks,
-                PeerOutput& output, const LoopTime& clock)
+                OldestDelivery& oldest, ManualCollection& collection, UnusedQueues& unused,
+                IncrementalTaskQueue& tasks, PeerOutput& output, const LoopTime& clock)
       : disk_(disk),
         queues_(queues),
         shards_(shards),
         gets_(gets),
         browse_(browse),
         key_scan_(key_scan),
+        oldest_(oldest),
         collection_(collection),
         unused_(unused),
         tasks_(tasks),
@@ -69,6 +71,7 @@ class QueueRequests {
   QueueGets& gets_;
   QueueBrowse& browse_;
   const KeyScan& key_scan_;
+  OldestDelivery& oldest_;
   ManualCollection& collection_;
   UnusedQueues& unused_;
   IncrementalTaskQueue& tasks_;

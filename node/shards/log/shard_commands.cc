@@ -144,6 +144,7 @@ Status read_queues(const Proto& from, std::vector<QueueRanges>* queues) {
 void write(const DeadLetterCommand& command, v1::DeadLetterCommand& to) {
   to.set_time_ms(command.time_ms);
   to.set_reason(command.reason);
+  to.set_error(command.error);
   for (const DeadRanges& queue : command.queues) {
     v1::DeadSequences& entry = *to.add_queues();
     entry.set_queue_id(queue.queue.value);
@@ -156,6 +157,7 @@ Result<ShardCommand> read_dead_letters(const v1::DeadLetterCommand& from) {
   DeadLetterCommand command;
   command.time_ms = from.time_ms();
   command.reason = from.reason();
+  command.error = from.error();
   if (from.reason() < v1::DEAD_REASON_REJECTED || from.reason() > v1::DEAD_REASON_DELIVERY_LIMIT) {
     return bad_command(
         fmt::format("unknown dead-letter reason {}", static_cast<int>(from.reason())));

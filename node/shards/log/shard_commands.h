@@ -100,6 +100,7 @@ struct DeadLetterCommand {
   std::int64_t time_ms = 0;
   v1::DeadReason reason = v1::DEAD_REASON_UNSPECIFIED;
   std::vector<DeadRanges> queues;
+  std::string error = {};
 };
 
 /// Records that the leader has stopped serving in order to move the shard.

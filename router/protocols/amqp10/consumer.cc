@@ -157,7 +157,8 @@ void Consumer::forward_in_turn(const Settled& settled) {
 void Consumer::forward(const Settled& settled) {
   SEGUE_CHECK(unsettled_ >= settled.tags.count());
   unsettled_ -= settled.tags.count();
-  context_.link.settle(number_, settled.tags, settled.outcome, /*unseen=*/false, settled.delay_ms);
+  context_.link.settle(number_, settled.tags, settled.outcome, /*unseen=*/false, settled.delay_ms,
+                       settled.reason);
   wake();
 }
 

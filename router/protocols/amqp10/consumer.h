@@ -21,6 +21,7 @@ class Consumer final : public OutgoingLink {
     NumberRange tags;
     v1::Outcome outcome;
     std::uint64_t delay_ms;
+    std::string reason = {};
   };
 
   Consumer(Context& context, Channel& channel, const Attach& attach)

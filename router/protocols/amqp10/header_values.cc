@@ -77,11 +77,14 @@ void append_death(std::string& to, const v1::FieldValue& death) {
     return found == fields.end() ? v1::FieldValue::default_instance() : found->second;
   };
   const auto ttl = parse_expiration(field("original-expiration").string_value());
-  append_number(to, ttl ? 16 : 14, 4);  // the number of keys and values
+  const std::string& error = field("error").string_value();
+  append_number(to, 14U + (ttl ? 2U : 0U) + (error.empty() ? 0U : 2U),
+                4);  // the number of keys and values
   Encoder map(to);
   if (ttl) map.symbol("ttl").uint(static_cast<std::uint32_t>(std::min(*ttl, kMaxTtlMs)));
   map.symbol("queue").string(field("queue").string_value());
   map.symbol("reason").symbol(field("reason").string_value());
+  if (!error.empty()) map.symbol("error").string(error);
   map.symbol("count").ulong(static_cast<std::uint64_t>(field("count").int_value()));
   // x-death has only the time of the first death.
   map.symbol("first-time").timestamp(field("time").timestamp_ms());

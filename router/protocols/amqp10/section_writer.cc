@@ -51,13 +51,18 @@ bool encode_uuid(Encoder& to, std::string_view id) {
   return true;
 }
 
-/// Returns the Correlation Data of a message from MQTT, or null if it has none.
-const std::string* mqtt_correlation_data(const v1::Properties& properties) {
-  if (!properties.correlation_id().empty()) return &properties.correlation_id();
+/// Returns the bytes that must be sent as a binary correlation id, or null if there are none. They
+/// are MQTT's Correlation Data, or the id that a native client has copied into a reply. `implied`
+/// has the properties of the message's original sections.
+const std::string* binary_correlation_id(const v1::Properties& properties,
+                                         const v1::Properties& implied) {
+  const bool is_mqtt = properties.has_mqtt();
+  if (!properties.correlation_id().empty()) return is_mqtt ? &properties.correlation_id() : nullptr;
   if (properties.mqtt().has_correlation_data()) return &properties.mqtt().correlation_data();
+  if (implied.headers().contains("x-correlation-id")) return nullptr;
   const v1::FieldValue& header = header_named(properties, "x-correlation-id");
   if (header.has_bytes_value()) return &header.bytes_value();
-  return header.has_string_value() ? &header.string_value() : nullptr;
+  return is_mqtt && header.has_string_value() ? &header.string_value() : nullptr;
 }
 
 }  // namespace
@@ -69,7 +74,8 @@ SectionWriter::SectionWriter(const v1::MessageHeader& header, const Sections& or
     const auto found = implied.headers().find(name);
     if (found != implied.headers().end() && are_equal(value, found->second)) continue;
     // These headers become fields of the properties section.
-    if (name == "x-correlation-id" && current_.has_mqtt() && current_.correlation_id().empty())
+    if (name == "x-correlation-id" && current_.correlation_id().empty() &&
+        binary_correlation_id(current_, implied) != nullptr)
       continue;
     if (name == "x-reply-to-topic" && current_.mqtt().has_response_topic()) continue;
     if (name == "x-death" && !header.republished()) deaths_ = &value.array_value();
@@ -144,14 +150,13 @@ void SectionWriter::append_properties(std::string& to, std::string_view mqtt_exc
   const auto differs = [this](const auto getter) {
     return (current_.*getter)() != (implied_.*getter)();
   };
-  const std::string* const mqtt_data =
-      current_.has_mqtt() ? mqtt_correlation_data(current_) : nullptr;
+  const std::string* const binary_id = binary_correlation_id(current_, implied_);
   const bool has_response_topic =
       current_.mqtt().has_response_topic() && current_.reply_to().empty();
   // MQTT has no timestamp. The router sets one when a message has an expiry interval.
   const bool has_new_time = differs(&Properties::timestamp_ms) && !current_.has_mqtt();
   const bool has_new_group = differs(&Properties::group_id) || differs(&Properties::app_id);
-  if (mqtt_data == nullptr && !has_response_topic && !has_new_time && !has_new_group &&
+  if (binary_id == nullptr && !has_response_topic && !has_new_time && !has_new_group &&
       !differs(&Properties::message_id) && !differs(&Properties::user_id) &&
       !differs(&Properties::reply_to) && !differs(&Properties::correlation_id) &&
       !differs(&Properties::content_type) && !differs(&Properties::content_encoding)) {
@@ -181,10 +186,10 @@ void SectionWriter::append_properties(std::string& to, std::string_view mqtt_exc
     } else if (must_encode(kReplyToField, &Properties::reply_to)) {
       list.string(rabbitmq::queue_address(current_.reply_to()));
     }
-    if (mqtt_data == nullptr) {
+    if (binary_id == nullptr) {
       encode_id(kCorrelationIdField, &Properties::correlation_id);
-    } else if (!encode_uuid(list, *mqtt_data)) {
-      list.binary(*mqtt_data);
+    } else if (!encode_uuid(list, *binary_id)) {
+      list.binary(*binary_id);
     }
     if (must_encode(kContentTypeField, &Properties::content_type))
       list.symbol(current_.content_type());

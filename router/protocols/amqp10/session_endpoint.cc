@@ -6,6 +6,7 @@
 #include <set>
 
 #include "common/messages/expiry.h"
+#include "common/messages/failure_reason.h"
 #include "router/protocols/amqp10/consumer.h"
 #include "router/protocols/amqp10/errors.h"
 #include "router/protocols/amqp10/management.h"
@@ -16,6 +17,7 @@ namespace segue::router::amqp10 {
 namespace {
 
 constexpr std::string_view kDeliveryTimeAnnotation = "x-opt-delivery-time";
+constexpr std::string_view kReasonAnnotation = "x-opt-reason";
 
 /// What a receiver's delivery state does with the message.
 struct Settlement {
@@ -41,12 +43,23 @@ std::optional<Settlement> settlement_of(const Value& state, std::int64_t now_ms)
                                                          : v1::OUTCOME_RELEASE};
 }
 
-/// Returns true if the state has annotations that settlement_of() does not use.
+/// Returns why the receiver has not accepted the message, or an empty string.
+std::string reason_of(const Value& state) {
+  if (state.descriptor() == Descriptor::kModified)
+    return failure_reason(Composite(state)[2].find(kReasonAnnotation).bytes());
+  if (state.descriptor() != Descriptor::kRejected) return {};
+  Composite error(Composite{state}[0]);
+  const std::string_view description = error.bytes(1);
+  return failure_reason(description.empty() ? error.bytes(/*condition*/ 0) : description);
+}
+
+/// Returns true if the state has annotations that the two functions above do not use.
 bool has_ignored_annotations(const Value& state) {
   if (state.descriptor() != Descriptor::kModified) return false;
   for (Value::Elements entries = Composite(state)[2].elements(); !entries.at_end();
        entries.next()) {
-    if (entries.next().bytes() != kDeliveryTimeAnnotation) return true;
+    const std::string_view name = entries.next().bytes();
+    if (name != kDeliveryTimeAnnotation && name != kReasonAnnotation) return true;
   }
   return false;
 }
@@ -193,19 +206,20 @@ Status SessionEndpoint::on_disposition(Composite& fields) {
     return static_cast<std::uint64_t>(std::max<std::int64_t>(tag, 0));
   };
   channel_.tags.mark_range({as_tag(first_tag), as_tag(last_tag)}, settlement->outcome);
+  const std::string reason = reason_of(state);
   std::set<std::uint64_t> retrying;  // the consumers that already had a delivery in this frame
   for (DeliveryTags::Run& run : channel_.tags.take_marked()) {
     if (run.outcome == v1::OUTCOME_RETRY && !retrying.insert(run.consumer).second)
       run.outcome = v1::OUTCOME_RELEASE;
-    context_.consumers.at(run.consumer)->settle({run.tags, run.outcome, settlement->delay_ms});
+    context_.consumers.at(run.consumer)
+        ->settle({run.tags, run.outcome, settlement->delay_ms, reason});
   }
   if (has_ignored_annotations(state) && !std::exchange(context_.has_ignored_annotations, true)) {
     context_.services.log.warn(
         "amqp10_annotations_ignored",
         {{"session", context_.link.id()},
          {"address", context_.socket.address()},
-         {"advice",
-          "an outcome's annotations are not stored; read x-delivery-count, or publish a copy"}});
+         {"advice", "only x-opt-reason is stored; read x-delivery-count, or publish a copy"}});
   }
   if (is_settled) return {};
   context_.output.frame(channel_.number(), Descriptor::kDisposition, [&](Encoder& answer) {

@@ -20,6 +20,15 @@ class Reconnecting : public ::testing::Test {
   TimePoint now_{std::chrono::seconds(5)};
 };
 
+TEST_F(Reconnecting, GivesUpAfterTwoMinutesWithoutAnAcceptedLogin) {
+  ReconnectPolicy policy = this->policy({"a"});
+  EXPECT_FALSE(policy.gives_up_after_refusal(now_));
+  policy.login_accepted();
+  EXPECT_FALSE(policy.gives_up_after_refusal(now_ + std::chrono::seconds(200)));
+  EXPECT_FALSE(policy.gives_up_after_refusal(now_ + std::chrono::seconds(319)));
+  EXPECT_TRUE(policy.gives_up_after_refusal(now_ + std::chrono::seconds(320)));
+}
+
 TEST_F(Reconnecting, TriesRoutersRoundRobinWithExponentialBackoff) {
   ReconnectPolicy policy = this->policy({"a", "b"});
   std::vector<std::string> order;

@@ -57,7 +57,7 @@ class ScriptedRouter:
 
     def subscribe(self, count, window=None, **options):
         """Returns a subscription to which `count` messages have been delivered."""
-        subscription = Subscription(pb.Consume(queue="q", **options), window)
+        subscription = Subscription(pb.Consume(queue="q", prefetch_is_default=bool(window), **options))
         self.core.consumers.subscribe(subscription)
         (frame,) = self.read()
         self.answer(frame)

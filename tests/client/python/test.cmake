@@ -2,9 +2,11 @@
 segue_pytest(client/Python ARGUMENTS ${CMAKE_CURRENT_LIST_DIR} -m "not slow")
 set(scenarios ${CMAKE_CURRENT_LIST_DIR}/test_scenarios.py)
 set(moving ${CMAKE_CURRENT_LIST_DIR}/test_moving.py)
+set(jobs ${CMAKE_CURRENT_LIST_DIR}/test_jobs.py)
 set(recipes ${CMAKE_CURRENT_LIST_DIR}/test_recipes.py)
 segue_pytest(client/Python.slow LABELS slow
-  ARGUMENTS ${CMAKE_CURRENT_LIST_DIR} -m slow --ignore=${scenarios} --ignore=${moving} --ignore=${recipes})
+  ARGUMENTS ${CMAKE_CURRENT_LIST_DIR} -m slow --ignore=${scenarios} --ignore=${moving} --ignore=${recipes}
+            --ignore=${jobs})
 set_tests_properties(client/Python PROPERTIES COST 60)  # long tests start first
 
 # One table of scenarios for both clients.
@@ -13,6 +15,7 @@ target_link_libraries(segue_scenario_driver PRIVATE segue_client segue_options)
 target_compile_options(segue_scenario_driver PRIVATE -O0)
 segue_pytest(client/Scenarios.cpp ARGUMENTS ${scenarios} -k cpp LABELS slow)
 segue_pytest(client/Scenarios.python ARGUMENTS ${scenarios} -k "not cpp" LABELS slow)
+segue_pytest(client/Jobs ARGUMENTS ${jobs} LABELS slow)
 segue_pytest(client/Moving ARGUMENTS ${moving} LABELS slow)
 
 # The recipes for services. The one for GoogleTest is compiled from the page.

@@ -195,3 +195,33 @@ def test_a_callback_that_cannot_be_awaited_is_refused():
 
     with pytest.raises(TypeError, match="on_state .* plain function"):
         segue.connect(on_state=on_state)
+
+
+def test_a_cancelled_serve_finishes_its_jobs_and_releases_the_rest(cluster, connection, queue):
+    async def main():
+        started, finished, may_finish = [], [], asyncio.Event()
+
+        async def handle(job):
+            started.append(job.body)
+            if job.body == b"0" and not job.redelivered:
+                raise asyncio.CancelledError  # as from an inner task
+            await may_finish.wait()
+            finished.append(job.body)
+
+        async with await segue.aio.connect(cluster.endpoint()) as own:
+            server = asyncio.create_task(own.serve(queue, handle, concurrency=3))
+            while len(started) < 4:
+                await asyncio.sleep(0.01)
+            server.cancel()
+            while (await own.queue_status(queue)).consumers:
+                pass
+            assert not server.done()
+            may_finish.set()
+            with pytest.raises(asyncio.CancelledError):
+                await server
+        return finished
+
+    fill(connection, queue, 10)
+    assert len(asyncio.run(asyncio.wait_for(main(), TIMEOUT))) == 3
+    status = connection.queue_status(queue)
+    assert (status.ready + status.delayed, status.unacked) == (7, 0)

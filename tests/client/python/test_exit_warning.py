@@ -62,7 +62,11 @@ def test_no_warning_if_close_has_raised_an_error(errors_of):
 
 
 def test_no_warning_once_everything_is_confirmed(errors_of):
-    assert errors_of("import segue; c = segue.connect(); c.publish('nowhere', b''); c.wait_for_confirms()") == ""
+    assert errors_of("import segue; c = segue.connect(); c.publish('amq.gen-gone', b''); c.wait_for_confirms()") == ""
+
+
+def test_an_exit_prints_a_rejection_that_nobody_has_seen(errors_of):
+    assert "queue 'nowhere' does not exist" in errors_of("import segue; segue.connect().publish('nowhere', b'')")
 
 
 @pytest.mark.parametrize("start", ["publish()", "multiprocessing.get_context('fork').Process(target=publish).start()"])

@@ -72,6 +72,25 @@ def test_confirms_for_unsent_messages_and_other_sessions_are_ignored():
     assert [each.done for each in confirmations] == [False, True, False, False]
 
 
+@pytest.mark.parametrize("login, gives_up", [({"password": "p"}, True), ({"password_file": "f"}, False),
+                                             ({"token": str}, False)])
+def test_only_a_fixed_password_is_given_up_after_two_minutes_of_refusals(login, gives_up):
+    router = ScriptedRouter(segue.Options("router:1", **login))
+
+    def refuse_for(seconds):
+        router.disconnect()
+        for _ in range(seconds // 5 + 1):
+            assert not router.core.error
+            router.now += 5
+            router.core.poll(router.now)
+            router.core.lose(segue.Error(segue.ErrorCode.ACCESS_REFUSED, "test"), router.now)
+
+    refuse_for(115)
+    router.accept()
+    refuse_for(120)
+    assert bool(router.core.error) == gives_up
+
+
 def test_heartbeats():
     router = ScriptedRouter()
     router.now += 5

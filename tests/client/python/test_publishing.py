@@ -88,8 +88,8 @@ def test_each_rejection_belongs_to_its_message(connection, name):
         connection.publish(name, b"first"),
         connection.publish(name, bytes(600 << 10)),
         connection.publish(name, b"", exchange="missing"),
-        connection.publish("missing", b"", mandatory=True),
         connection.publish("missing", b""),
+        connection.publish("missing", b"", mandatory=False),
         connection.publish(name, b"second"),
         connection.publish(name, b"third"),
     ]

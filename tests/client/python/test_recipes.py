@@ -176,12 +176,12 @@ def unfinished_jobs(connection):
 
 
 def test_the_worker_finishes_its_job_on_sigterm(project, cluster, connection):
-    worker = start_worker(project, cluster, 2, 2, 2)
+    worker = start_worker(project, cluster, *[2] * 6)
     worker.terminate()
     assert worker.wait(TIMEOUT) == 0
-    started = project.read().count("step 0")
-    assert project.read() == "step 0\nstep 1\n" * started
-    assert unfinished_jobs(connection) == 3 - started
+    started = project.read().count("0")
+    assert project.read().count("step") == 2 * started
+    assert unfinished_jobs(connection) == 6 - started
 
 
 def test_the_worker_extends_a_job_that_outlasts_the_timeout(project, cluster, connection):
@@ -194,7 +194,20 @@ def test_the_worker_abandons_a_job_whose_session_has_ended(project, cluster, pro
     project.environment["SEGUE_ROUTER"] = proxy.endpoint
     start_worker(project, cluster, 1000)
     proxy.disconnect()
-    eventually(lambda: "abandoned\nstep 0\n" in project.read())
+    eventually(lambda: "abandoned" in project.read() and project.read().count("step 0") == 2)
+
+
+def test_ordered_jobs_wait_only_for_their_own_failures(project, cluster):
+    project.edit("fulfil.py", '"x-retry-delay": 1000', '"x-retry-delay": 100')
+    worker = project.start(sys.executable, "fulfil.py")
+    eventually(lambda: re.search(r"^paid-orders", cluster.segue("queue", "list"), re.MULTILINE))
+    for command in re.findall(r"^    segue (publish --queue paid-orders .*)", PAGE, re.MULTILINE):
+        cluster.segue(*command.split())
+    eventually(lambda: project.read().count("fulfilled") == 2)
+    assert project.read("errors").count("ValueError: the order is malformed") == 5
+    eventually(lambda: "delivery_limit: ValueError: the order is malformed" in cluster.segue("browse", "failed-orders"))
+    worker.terminate()
+    assert worker.wait(TIMEOUT) == 0
 
 
 def test_the_throw_away_broker_for_pytest(project):

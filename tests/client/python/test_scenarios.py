@@ -3,7 +3,7 @@
 Each client runs in a driver from ../scenario. A driver reads one command per line, and answers with one line: the
 result, "ok", or the name of an error code. Times are in seconds, and default to for ever.
 
-    connect ROUTERS kept|shuffled, close
+    connect ROUTERS kept|shuffled [USER PASSWORD_FILE], close
     events                      lists the states, failed attempts and blocks so far; "!" marks a state with an error
     ready QUEUE                 asks the broker for the number of ready messages
     publish QUEUE BODY, wait    publish, and wait for all confirms
@@ -13,6 +13,10 @@ result, "ok", or the name of an error code. Times are in seconds, and default to
     consume QUEUE [no_ack|exclusive|PREFETCH], subscribe EXCHANGE KEY
     receive [TIME]              returns a body, with "*" if it is redelivered, and after "gap " if on_gap was called
     ack, work [TIME]            acknowledge all deliveries; `work` receives one first
+    nack [REASON], reject [REASON], reply BODY      act on the last delivery
+    serve QUEUE CONCURRENCY     starts to serve jobs with the bodies NAME:ok, slow, once, fail, reject or crash
+    jobs                        lists the starts of jobs as +NAME, and their ends as -NAME
+    stop, served                wait until `serve` returns; the first stops it
     ended                       returns whether the session of the last delivery has ended
     poll TIME                   waits for the consumer's descriptor
     memory                      returns the number of allocated bytes
@@ -126,10 +130,10 @@ def start(request, cluster, installed):
     """Returns a function that starts a connected client."""
     with contextlib.ExitStack() as clients:
 
-        def start_client(routers=cluster.endpoint(), order="kept", prefix=()):
+        def start_client(routers=cluster.endpoint(), order="kept", prefix=(), login=""):
             client = Client([*prefix, *DRIVERS[request.param]], os.environ | {"PYTHONPATH": installed})
             clients.callback(client.kill)
-            return client.do(f"connect {routers} {order}")
+            return client.do(f"connect {routers} {order} {login}")
 
         yield start_client
 

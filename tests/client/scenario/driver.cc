@@ -45,12 +45,12 @@ class Driver {
   std::string execute(const Words& words) {
     const std::string& command = words.at(0);
     if (command == "connect") {
-      connect(words.at(1), words.at(2) == "shuffled");
+      connect(words);
     } else if (command == "close") {
       take(connection_->close(milliseconds::max()));
-    } else if (command == "events") {
+    } else if (command == "events" || command == "jobs") {
       const std::lock_guard lock(events_mutex_);
-      return events_;
+      return command == "jobs" ? jobs_ : events_;
     } else if (command == "ready") {
       return std::to_string(take(connection_->admin().queue_status(words.at(1))).ready);
     } else if (command == "publish") {
@@ -83,6 +83,25 @@ class Driver {
     } else if (command == "ack") {
       for (const Delivery& delivery : held_) delivery.ack();
       held_.clear();
+    } else if (command == "nack" || command == "reject") {
+      const std::string reason = words.size() > 1 ? words[1] : "";
+      if (command == "nack") {
+        held_.back().requeue(reason);
+      } else {
+        held_.back().reject(reason);
+      }
+      held_.pop_back();
+    } else if (command == "reply") {
+      take(reply(*connection_, held_.back(), words.at(1)));
+    } else if (command == "serve") {
+      const ServeOptions options{static_cast<std::uint32_t>(std::stoi(words.at(2))),
+                                 stop_.get_token()};
+      served_ = std::async(std::launch::async, [this, options, queue = words.at(1)] {
+        return connection_->serve(queue, options, [this](const Delivery& job) { run_job(job); });
+      });
+    } else if (command == "stop" || command == "served") {
+      if (command == "stop") stop_.request_stop();
+      take(served_.get());
     } else if (command == "ended") {
       return held_.back().session_ended() ? "yes" : "no";
     } else if (command == "poll") {
@@ -110,12 +129,29 @@ class Driver {
     return "ok";
   }
 
-  void connect(const std::string& routers, bool shuffle) {
+  void run_job(const Delivery& job) {
+    const std::string body(job.body());
+    const std::string name = body.substr(0, body.find(':'));
+    const std::string action = body.substr(name.size() + 1);
+    record("+" + name, jobs_);
+    std::this_thread::sleep_for(action == "slow" ? 1000ms : 10ms);
+    record("-" + name, jobs_);
+    if (action == "crash") _exit(1);
+    if (action == "reject") job.reject("unwanted");
+    if (action == "fail" || (action == "once" && job.delivery_count() == 0))
+      throw std::runtime_error("attempt " + std::to_string(job.delivery_count()));
+  }
+
+  void connect(const Words& words) {
     ConnectionOptions options;
+    if (words.size() > 3) {
+      options.user = words[3];
+      options.password_file = words.at(4);
+    }
     options.routers.clear();
-    std::istringstream list(routers);
+    std::istringstream list(words.at(1));
     for (std::string router; std::getline(list, router, ',');) options.routers.push_back(router);
-    options.shuffle_routers = shuffle;
+    options.shuffle_routers = words.at(2) == "shuffled";
     options.heartbeat = options.connect_timeout = options.request_timeout = 60s;
     options.on_state = [this](ConnectionState state, const std::optional<Error>& error) {
       const Words names = {"connecting", "connected", "closed"};
@@ -128,9 +164,10 @@ class Driver {
     connection_ = take(Connection::open(options));
   }
 
-  void record(const std::string& event) {
+  void record(const std::string& event) { record(event, events_); }
+  void record(const std::string& event, std::string& log) {
     const std::lock_guard lock(events_mutex_);
-    events_ += event + " ";
+    log += event + " ";
   }
 
   std::string race(const std::string& queue) {
@@ -151,10 +188,13 @@ class Driver {
 
   std::mutex events_mutex_;  // the I/O thread reports the events
   std::string events_;
+  std::string jobs_;
   std::optional<Connection> connection_;
   std::optional<Requester> requester_;
   std::optional<Consumer> consumer_;
   std::vector<Delivery> held_;
+  std::stop_source stop_;
+  std::future<Status> served_;
 };
 
 }  // namespace

@@ -5,6 +5,7 @@ import os
 import select
 import sys
 import threading
+import time
 import tracemalloc
 from concurrent.futures import ThreadPoolExecutor
 
@@ -14,7 +15,7 @@ import segue
 class Driver:
     def __init__(self):
         self.connection = self.consumer = None
-        self.held, self.seen = [], []
+        self.held, self.seen, self.job_log = [], [], []
 
     def run(self, command, *arguments):
         try:
@@ -23,10 +24,11 @@ class Driver:
             return segue.ErrorCode(error.code).name
         return "ok" if result is None else str(result)
 
-    def connect(self, routers, order):
+    def connect(self, routers, order, user="", password_file=None):
         seen = self.seen
         self.connection = segue.connect(
             routers, shuffle_routers=order == "shuffled", heartbeat=60, connect_timeout=60, timeout=60,
+            user=user, password_file=password_file,
             on_state=lambda state, error: seen.append(state.name.lower() + ("!" if error else "")),
             on_attempt_failed=lambda router, error: seen.append("failed"),
             on_blocked=lambda reason: seen.append("unblocked" if reason is None else "blocked"))
@@ -76,6 +78,42 @@ class Driver:
     def ack(self):
         while self.held:
             self.held.pop(0).ack()
+
+    def nack(self, *reason):
+        self.held.pop().nack(reason=" ".join(reason))
+
+    def reject(self, *reason):
+        self.held.pop().reject(" ".join(reason))
+
+    def reply(self, body):
+        self.connection.reply(self.held[-1], body)
+
+    def serve(self, queue, concurrency):
+        self.stopping = threading.Event()
+        self.server = ThreadPoolExecutor().submit(
+            self.connection.serve, queue, self.run_job, concurrency=int(concurrency), stop=self.stopping)
+
+    def run_job(self, job):
+        name, action = job.body.decode().split(":")
+        self.job_log.append("+" + name)
+        time.sleep(1 if action == "slow" else 0.01)
+        self.job_log.append("-" + name)
+        if action == "crash":
+            os._exit(1)
+        if action == "reject":
+            job.reject("unwanted")
+        if action == "fail" or (action == "once" and not job.delivery_count):
+            raise RuntimeError(f"attempt {job.delivery_count}")
+
+    def jobs(self):
+        return " ".join(self.job_log)
+
+    def stop(self):
+        self.stopping.set()
+        return self.served()
+
+    def served(self):
+        self.server.result()
 
     def work(self, seconds="inf"):
         body = self.receive(seconds)

@@ -96,6 +96,32 @@ def test_an_orderly_close_counts_only_against_the_oldest_delivery(broker, protoc
     assert delivery_counts(broker, queue, 4) == ([1, 0, 0, 0] if (protocol, end) in IN_ORDER else [1, 1, 1, 1])
 
 
+@pytest.mark.parametrize("protocol, end", [(amqp091, "socket"), (amqp091, "channel with an error"), (amqp10, "socket"),
+                                           (stomp, "socket")])
+def test_a_crash_with_several_possible_causes_removes_no_message(broker, protocol, end):
+    queue = filled(broker, 3, QUORUM | {"x-delivery-limit": 1})
+    for _ in range(2):
+        protocol(broker, queue, 3)[end]()
+        wait_for_counts(broker, queue, 3)
+    assert delivery_counts(broker, queue, 3) == [2, 2, 2]
+
+
+@pytest.mark.parametrize("state, error", [
+    (Composite("rejected", error=Composite("error", condition="shop:stock", description="sold out")), "sold out"),
+    (Composite("rejected", error=ERROR), "amqp:internal-error"),
+    (Composite("modified", delivery_failed=True, message_annotations={"x-opt-reason": "busy"}), "busy")])
+def test_an_amqp10_outcome_gives_its_reason_to_the_dead_letter(broker, session, state, error):
+    dead = declare(broker)
+    queue = filled(broker, 1, {"x-delivery-limit": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
+    take(session.receiver(f"/queues/{queue}"), 1, state)
+    wait_for_counts(broker, dead, 1)
+    assert broker.get(f"queues/%2F/{dead}/messages?error={error[1:4]}")["items"][0]["death"]["error"] == error
+    assert broker.get(f"queues/%2F/{dead}/messages?error=other")["items"] == []
+    assert error in broker.segue("browse", dead, "--filter", f"error={error[1:4]}")
+    broker.segue("browse", dead, "--filter", f"error!={error[1:4]}", code=3)
+    assert error in str(take(session.receiver(f"/queues/{dead}"), 1)[0].annotations)
+
+
 @pytest.mark.parametrize("end, kept", [("disconnect", ["1", "2"]), ("error", []), ("socket", [])])
 def test_an_mqtt_disconnect_counts_only_against_the_oldest_delivery(broker, end, kept):
     def resume():

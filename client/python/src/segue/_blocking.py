@@ -1,6 +1,8 @@
 """The blocking interface: the coroutines of segue.aio, run to completion on the calling thread."""
 
 import functools
+import inspect
+import threading
 from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
@@ -8,6 +10,7 @@ from . import aio
 from ._delivery import Delivery
 from ._driver import Driver
 from ._options import Options, with_arguments_of
+from ._workers import serve_with_threads
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -102,6 +105,29 @@ class Connection:
     call = _blocking(aio.Connection.call)
     reply = _blocking(aio.Connection.reply)
     close = _blocking(aio.Connection.close)
+
+    def serve(
+        self,
+        queue: str,
+        handler: Callable[[Delivery], object],
+        *,
+        concurrency: int = 1,
+        stop: threading.Event | None = None,
+        tag: str = "",
+    ) -> None:
+        """Calls `handler` for each message of a queue, on `concurrency` threads, until `stop` is set.
+
+        Acknowledges a message when the handler returns. If it raises, requeues the message with the exception's text,
+        after the queue's retry backoff or else 1 to 60 seconds. The handler may also settle the message itself. Never
+        runs two jobs of one message group at once, unless one has outlasted its consumer timeout.
+
+        A stop releases the prefetched messages and waits for the running jobs. So does KeyboardInterrupt or SystemExit,
+        which is then raised again. Raises Error if the subscription or the connection fails.
+        """
+        if inspect.iscoroutinefunction(handler):
+            raise TypeError("the handler is a coroutine function, which only segue.aio can run")
+        consumer = Consumer(_run(self._inner._subscribe_pool(queue, handler, concurrency, tag)))
+        serve_with_threads(consumer, handler, concurrency, stop)
 
     @property
     def router(self) -> str | None:

@@ -1,12 +1,23 @@
 """A received message and its settlement."""
 
-from ._core.consumers import Message
+from traceback import format_exception_only
+
+from ._core.consumers import Message, Subscription
 from ._driver import Driver
 from ._errors import Error, ErrorCode
 from ._values import Properties, decode_properties
 from .v1 import types_pb2
 
 _MAX_DELAY = 3650 * 24 * 3600
+_MAX_REASON_BYTES = 500
+_RETURNS = (types_pb2.OUTCOME_REQUEUE, types_pb2.OUTCOME_RELEASE)
+
+
+def _encode_reason(reason: object) -> bytes:
+    """Returns the start of a reason in UTF-8. An exception is described by its type and its text."""
+    if isinstance(reason, BaseException):
+        reason = "".join(format_exception_only(type(reason), reason)).strip()
+    return str(reason).encode(errors="replace")[:_MAX_REASON_BYTES].decode(errors="ignore").encode()
 
 
 class Delivery:
@@ -17,7 +28,7 @@ class Delivery:
     requeued the message. Settling twice raises PRECONDITION_FAILED.
     """
 
-    def __init__(self, driver: Driver, message: Message) -> None:
+    def __init__(self, driver: Driver, message: Message, subscription: Subscription | None = None) -> None:
         self.body = message.body
         #: True if the message may have been delivered before.
         self.redelivered = message.redelivered
@@ -27,6 +38,7 @@ class Delivery:
         self.offset = message.offset
         self._driver = driver
         self._message = message
+        self._subscription = subscription
         self._settled = False
         self._properties: Properties | None = None
 
@@ -57,15 +69,18 @@ class Delivery:
         """Removes the message from its queue. See also Connection.ack_confirmed()."""
         self._settle(types_pb2.OUTCOME_ACK)
 
-    def nack(self, delay: float = 0) -> None:
-        """Requeues the message as a failed delivery, after `delay` seconds or else the queue's retry backoff."""
+    def nack(self, delay: float = 0, *, reason: object = "") -> None:
+        """Requeues the message as a failed delivery, after `delay` seconds or else the queue's retry backoff.
+
+        If the message becomes a dead letter, that has the first 500 bytes of the last `reason`, as text.
+        """
         if not 0 <= delay <= _MAX_DELAY:
             raise ValueError(f"the delay is {delay} seconds; it must be from 0 to ten years")
-        self._settle(types_pb2.OUTCOME_REQUEUE, round(delay * 1000))
+        self._settle(types_pb2.OUTCOME_REQUEUE, round(delay * 1000), reason)
 
-    def reject(self) -> None:
-        """Dead-letters the message, or discards it if the queue has no dead-letter exchange."""
-        self._settle(types_pb2.OUTCOME_REJECT)
+    def reject(self, reason: object = "") -> None:
+        """Dead-letters the message with `reason`, or discards it if the queue has no dead-letter exchange."""
+        self._settle(types_pb2.OUTCOME_REJECT, 0, reason)
 
     def release(self) -> None:
         """Requeues the message without counting a failed delivery."""
@@ -75,10 +90,16 @@ class Delivery:
         """Restarts the acknowledgement timeout (x-consumer-timeout). The message stays unsettled."""
         self._settle(types_pb2.OUTCOME_EXTEND)
 
-    def _settle(self, outcome: int, delay_ms: int = 0) -> None:
+    def _settle(self, outcome: int, delay_ms: int = 0, reason: object = None) -> None:
         self._check_unsettled()
-        if self._message.tag and not self._message.session.ended:
-            self._driver.post(self._driver.core.consumers.settle, self._message, outcome, delay_ms)
+        message, subscription, consumers = self._message, self._subscription, self._driver.core.consumers
+        if message.tag and not message.session.ended:
+            self._driver.post(consumers.settle, message, outcome, delay_ms, _encode_reason(reason) if reason else b"")
+            if subscription and subscription.rewinds and outcome in _RETURNS:
+                try:
+                    subscription.requeued.add(message.tag)
+                finally:
+                    self._driver.post(consumers.rewind, subscription, message)
         # Set last, so that the application can repeat a call that was interrupted. The core ignores a duplicate.
         if outcome != types_pb2.OUTCOME_EXTEND:
             self._settled = True

@@ -17,7 +17,7 @@ from threading import get_ident
 import zmq
 
 from ._core.protocol import Protocol, log
-from ._core.rejections import Publisher
+from ._core.rejections import Publisher, Wait
 from ._core.session import Session
 from ._core.signal import Signal
 from ._errors import Error, ErrorCode
@@ -61,6 +61,10 @@ def _await_confirms(core: Protocol) -> None:
     with contextlib.suppress(KeyboardInterrupt):
         while len(core.publishes) and not core.error and time.monotonic() < deadline:
             time.sleep(0.005)
+    wait = Wait(Publisher())
+    core.publishes.rejections.waits.add(wait)
+    if rejection := core.publishes.rejections.report(wait, closing=True):
+        print(f"segue: warning: a message was rejected, and the program never checked: {rejection}", file=sys.stderr)
     if count := len(core.publishes):
         print(
             f"segue: warning: {count} unconfirmed message{'s' if count > 1 else ''} may be lost; call close() or use a "
@@ -78,6 +82,7 @@ class Driver:
     """
 
     def __init__(self, options: Options, uses_asyncio: bool) -> None:
+        options.read_password()  # a wrong path fails at once
         self._host = detect_host()
         self._waiter: type[ThreadWaiter] | type[TaskWaiter] = TaskWaiter if uses_asyncio else self._host.waiter
         self.uses_asyncio = uses_asyncio
@@ -248,8 +253,8 @@ class Driver:
         step = "the name lookup"
         try:
             addresses = resolve(endpoint)
-            step = "the token function"
-            token = self.options.token() if self.options.token else None
+            step = "the token function" if self.options.token else "reading the password file"
+            token = self.options.token() if self.options.token else self.options.read_password()
             if self.options.token and not isinstance(token, str):
                 raise TypeError(f"it returned {type(token).__name__} instead of str")
             proceed = partial(self.core.start, addresses, token)

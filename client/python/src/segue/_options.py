@@ -3,6 +3,7 @@
 import enum
 import inspect
 import os
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from typing import ParamSpec, TypeVar
@@ -36,6 +37,10 @@ class Options:
     #: The credentials, required if the cluster has users.
     user: str = ""
     password: str = field(default="", repr=False)
+    #: A file whose first line replaces `password`. It is read for each connection attempt, so the password can change
+    #: while the program runs. If the routers refuse a reconnect, the client keeps trying while it has this file or
+    #: `token`. With a fixed password, the connection closes with ACCESS_REFUSED after two minutes.
+    password_file: str | os.PathLike[str] | None = None
     #: Returns the OAuth 2 token that replaces them. The router ends the session when the token expires, and the client
     #: reconnects with the next one. Runs on a background thread for each connection attempt. If it raises an
     #: exception, that attempt fails and the client tries again.
@@ -80,6 +85,8 @@ class Options:
             raise ValueError("routers has an AMQP URL; use HOST:PORT with the router's ZeroMQ port, 5680 by default")
         if not 1 <= len(self.producer_id) <= 64:
             raise ValueError(f"producer_id has {len(self.producer_id)} bytes; it must have 1 to 64")
+        if self.password_file and (self.password or self.token):
+            raise ValueError("password_file cannot be combined with password or token")
         if self.client_key_file and not self.router_key_file:
             raise ValueError("client_key_file requires router_key_file")
         for name in ("token", "on_state", "on_attempt_failed", "on_blocked"):
@@ -90,6 +97,16 @@ class Options:
         for name in ("first_seq", "max_in_flight_messages", "max_in_flight_bytes", "max_batch_messages"):
             if getattr(self, name) < 1:
                 raise ValueError(f"{name} is {getattr(self, name)}; it must be 1 or more")
+
+    def read_password(self) -> str | None:
+        """Returns the first line of `password_file`, if that is set. Raises OSError or ValueError."""
+        if not self.password_file:
+            return None
+        with open(self.password_file, encoding="utf-8-sig", errors="surrogateescape") as file:
+            password = file.readline(64 << 10).removesuffix("\n")
+        if not password or re.search("[\0\udc80-\udcff]", password):
+            raise ValueError(f"{self.password_file} must start with a password in UTF-8")
+        return password
 
     @property
     def endpoints(self) -> list[str]:

@@ -127,6 +127,31 @@ def encode_header(exchange: str, routing_key: str, mandatory: bool, properties: 
     return address + _encode_cached(scalars)
 
 
+def encode_reply_id(request: types_pb2.Properties) -> bytes:
+    """Returns what a reply's serialized header needs for a correlation id that is not text.
+
+    Such an id is in `amqp_encoding` if it comes from AMQP 0-9-1, and otherwise in a header.
+    """
+    if request.correlation_id:
+        return b""
+    reply = types_pb2.Properties(amqp_encoding=_only_correlation_id(request.amqp_encoding))
+    if "x-correlation-id" in request.headers:
+        reply.headers["x-correlation-id"].CopyFrom(request.headers["x-correlation-id"])
+    return types_pb2.MessageHeader(properties=reply).SerializeToString()
+
+
+def _only_correlation_id(properties: bytes) -> bytes:
+    """Returns an AMQP 0-9-1 property list that has only the correlation id of the given one, or else nothing."""
+    if not properties or not properties[0] & 0x04:
+        return b""
+    start = end = 2
+    # The flag of each property up to the correlation id, and the size of its length field.
+    for flag, width in ((0x80, 1), (0x40, 1), (0x20, 4), (0x10, 0), (0x08, 0), (0x04, 1)):
+        if properties[0] & flag:
+            start, end = end, end + (width + int.from_bytes(properties[end : end + width]) if width else 1)
+    return b"\x04\x00" + properties[start:end]
+
+
 def _encode_properties(scalars: tuple[Any, ...], headers: Table | None = None) -> bytes:
     values = {name: value for name, value in zip(_SCALAR_PROPERTIES, scalars) if value}
     encoded = types_pb2.Properties(headers=encode_table(headers), **values)

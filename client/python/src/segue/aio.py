@@ -7,7 +7,7 @@ import inspect
 import itertools
 import math
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from typing import Any, Self
 
 from ._core.calls import REPLY_QUEUE, Call
@@ -15,19 +15,22 @@ from ._core.consumers import GAP, Message, Subscription, unpack
 from ._core.protocol import log
 from ._core.rejections import Confirmation, Publisher, Wait
 from ._core.requests import Request
-from ._core.window import Window
+from ._core.window import MAX_WINDOW
 from ._delivery import Delivery
 from ._driver import Driver
 from ._errors import Error, ErrorCode
 from ._hosts import Flag
 from ._options import Options, with_arguments_of
-from ._values import DeclaredQueue, Properties, QueueStatus, Table, encode_header, encode_table
+from ._values import DeclaredQueue, Properties, QueueStatus, Table, encode_header, encode_reply_id, encode_table
+from ._workers import serve_with_tasks
 from .v1 import client_pb2 as pb
 
 __all__ = ["Connection", "Consumer", "connect"]
 
 # How long a `with` block that is left by an exception waits for confirms.
 _ABORT_TIMEOUT = 2.0
+# A queue with such a name belongs to a requester, which may have left.
+_REPLY_PREFIXES = ("amq.gen-", "amq.rabbitmq.reply-to.")
 
 Body = bytes | bytearray | memoryview | str
 
@@ -37,6 +40,12 @@ def _to_bytes(body: Body) -> bytes:
         return body.encode()
     # A mutable buffer is copied, because the message may be resent later.
     return body if type(body) is bytes else bytes(memoryview(body))
+
+
+def _publish_header(exchange: str, routing_key: str, mandatory: bool | None, properties: Properties | None) -> bytes:
+    if mandatory is None:
+        mandatory = not (exchange or routing_key.startswith(_REPLY_PREFIXES))
+    return encode_header(exchange, routing_key, mandatory, properties)
 
 
 @with_arguments_of(Options)
@@ -235,16 +244,17 @@ class Connection:
         *,
         exchange: str = "",
         properties: Properties | None = None,
-        mandatory: bool = False,
+        mandatory: bool | None = None,
         timeout: float | None = None,
     ) -> Coroutine[Any, Any, Confirmation]:
         """Queues a message for sending, and returns without waiting for its confirm. A str is encoded as UTF-8.
 
         The default exchange routes to the queue named `routing_key`. A message that matches no queue is confirmed and
-        discarded, unless it is `mandatory`; it then fails with NO_ROUTE. Waits while too many messages are
-        unconfirmed, and after `timeout` raises WINDOW_FULL without publishing.
+        discarded, unless it is `mandatory`; it then fails with NO_ROUTE. That is the default for the default exchange,
+        except for a reply address. Waits while too many messages are unconfirmed, and after `timeout` raises
+        WINDOW_FULL without publishing.
         """
-        header = encode_header(exchange, routing_key, mandatory, properties)
+        header = _publish_header(exchange, routing_key, mandatory, properties)
         return self._publish(header, _to_bytes(body), self._driver.caller(), timeout)
 
     async def _publish(self, header: bytes, body: bytes, caller: Publisher, timeout: float | None) -> Confirmation:
@@ -277,10 +287,9 @@ class Connection:
     ) -> Coroutine[Any, Any, None]:
         """Publishes a message, and waits until it is confirmed. Raises the reason if it is rejected.
 
-        `mandatory` defaults to True for the default exchange, so a missing queue raises NO_ROUTE. After TIMEOUT, the
-        client keeps trying to send the message.
+        A missing queue raises NO_ROUTE; see publish(). After TIMEOUT, the client keeps trying to send the message.
         """
-        header = encode_header(exchange, routing_key, not exchange if mandatory is None else mandatory, properties)
+        header = _publish_header(exchange, routing_key, mandatory, properties)
         return self._publish_confirmed(header, _to_bytes(body), self._driver.caller(), timeout)
 
     async def _publish_confirmed(self, header: bytes, body: bytes, caller: Publisher, timeout: float | None) -> None:
@@ -343,8 +352,10 @@ class Connection:
         """Subscribes to a queue.
 
         `prefetch` and `prefetch_bytes` limit the unsettled deliveries; 0 means unlimited. The default prefetch adapts
-        to about one second of the consumer's work, from 1 to 500 messages. With `no_ack`, the broker removes each
-        message when it sends it, so a crash, a lost connection or closing the consumer loses messages.
+        to about one second of the consumer's work, from 1 to 500 messages, and is unlimited if the queue has a tight
+        length limit or TTL. With the default, a requeued message also comes before the rest of its message group. With
+        `no_ack`, the broker removes each message when it sends it, so a crash, a lost connection or closing the
+        consumer loses messages.
 
         The argument "x-stream-offset" selects the start in a stream. With "x-stream-automatic-offset-tracking", the
         stream stores the position under `tag`.
@@ -358,9 +369,37 @@ class Connection:
             priority=priority,
             arguments=encode_table(arguments),
             tag=tag,
+            prefetch_is_default=prefetch is None and not no_ack,
         )
-        window = Window() if prefetch is None and not no_ack else None
-        return await self._subscribe(Consumer(self, Subscription(consume, window)))
+        return await self._subscribe(Consumer(self, Subscription(consume)))
+
+    async def serve(
+        self, queue: str, handler: Callable[[Delivery], Awaitable[object]], *, concurrency: int = 1, tag: str = ""
+    ) -> None:
+        """Awaits `handler` for each message of a queue, in up to `concurrency` tasks, until this call is cancelled.
+
+        Acknowledges a message when the handler returns. If it raises, requeues the message with the exception's text,
+        after the queue's retry backoff or else 1 to 60 seconds. The handler may also settle the message itself. Never
+        runs two jobs of one message group at once, unless one has outlasted its consumer timeout.
+
+        A cancellation releases the prefetched messages and waits for the running jobs. A second one cancels those too.
+        Raises Error if the subscription or the connection fails.
+        """
+        await serve_with_tasks(await self._subscribe_pool(queue, handler, concurrency, tag), handler, concurrency)
+
+    async def _subscribe_pool(self, queue: str, handler: object, concurrency: int, tag: str) -> "Consumer":
+        if not callable(handler) or inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
+            raise TypeError("the handler must be a function that does its work when it is called, and does not yield")
+        if concurrency < 1:
+            raise ValueError(f"concurrency is {concurrency}; it must be 1 or more")
+        consume = pb.Consume(
+            queue=queue,
+            tag=tag,
+            is_worker_pool=True,
+            prefetch_count=concurrency,
+            prefetch_is_default=concurrency <= MAX_WINDOW,
+        )
+        return await self._subscribe(Consumer(self, Subscription(consume)))
 
     async def consume_exchange(
         self,
@@ -483,11 +522,13 @@ class Connection:
     def reply(
         self, request: Delivery, body: Body, properties: Properties | None = None
     ) -> Coroutine[Any, Any, Confirmation]:
-        """Publishes the reply to a request. Does not settle the request."""
+        """Publishes the reply to a request, even if the requester has left. Does not settle the request."""
         if not request.properties.reply_to:
             raise ValueError("the message has no reply_to property, so it cannot be answered")
         properties = dataclasses.replace(properties or Properties(), correlation_id=request.properties.correlation_id)
-        return self.publish(request.properties.reply_to, body, properties=properties)
+        header = encode_header("", request.properties.reply_to, False, properties)
+        header += encode_reply_id(request._message.header.properties)
+        return self._publish(header, _to_bytes(body), self._driver.caller(), None)
 
     # Helpers
 
@@ -559,7 +600,7 @@ class Consumer:
             if not isinstance(message, Message):
                 return None
             if message.header is not GAP:
-                return Delivery(driver, message)
+                return Delivery(driver, message, self._subscription)
             await self._report_gap(message)
 
     async def _report_gap(self, gap: Message) -> None:

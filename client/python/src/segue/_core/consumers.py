@@ -5,6 +5,7 @@ from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
+from typing import Any
 
 from .._errors import Error, ErrorCode
 from ..v1 import client_pb2 as pb
@@ -20,8 +21,8 @@ _BUFFER_BYTES = 4 << 20
 _RETRY_BACKOFF = 0.2
 # Longer, because each attempt declares and deletes a queue.
 _EXCHANGE_RETRY_BACKOFF = 1.0
-# Keeps a Settle frame below the smallest frame limit, 64 KiB.
-_MAX_RANGES_PER_FRAME = 1000
+# Keeps a Settle frame below the smallest frame limit, 64 KiB, although each range may have a reason.
+_MAX_RANGES_PER_FRAME = 100
 _TRANSIENT = {ErrorCode.SHARD_UNAVAILABLE, ErrorCode.CATALOG_UNAVAILABLE, ErrorCode.TIMEOUT, ErrorCode.SHARD_BLOCKED}
 
 
@@ -70,7 +71,7 @@ class Subscription:
     """A consumer. It outlives sessions, and gets a new number each time that it subscribes."""
 
     consume: pb.Consume
-    #: The default prefetch, or None if the application has chosen one.
+    #: The default prefetch, or None if the application has chosen one, or the router has removed the limit.
     window: Window | None = None
     #: For a subscriber to an exchange: the queue that each session declares, and its bindings.
     declare: pb.QueueDeclare | None = None
@@ -91,6 +92,13 @@ class Subscription:
     end_position: int = 0
     #: Set while the subscription is paused. The application does not see these deliveries.
     deferred: list[Message] | None = None
+    #: The reasons for a pause: the router has asked the client to move, or it has yet to answer a request to pause.
+    is_leaving: bool = False
+    unanswered_pauses: int = 0
+    #: See DeliveryBatch.client_keeps_order.
+    keeps_order: bool = False
+    #: The requeued tags for which the I/O thread has yet to rewind. Any thread may add one, which stops take().
+    requeued: set[int] = field(default_factory=set)
     #: Increases after each change of the buffer by the I/O thread.
     version: int = 0
     #: With a window, the tags of this session's deliveries that are buffered or held by the application, in order.
@@ -117,12 +125,18 @@ class Subscription:
         return bool(self.buffer or self.stopped or self.error)
 
     @property
+    def rewinds(self) -> bool:
+        """True if a requeue must release the buffered messages, which would otherwise overtake it in its group."""
+        # Without a window, the queue may have a tight limit, which would drop the released messages.
+        return self.keeps_order and bool(self.window) and not self.consume.is_worker_pool
+
+    @property
     def held(self) -> int:
         return max(len(self.unsettled) - len(self.buffer), 0)
 
     def take(self) -> Message | None:
         """Any thread. Removes the oldest message from the buffer."""
-        while True:
+        while not self.requeued:
             try:
                 message = self.buffer.popleft()
             except IndexError:
@@ -133,6 +147,7 @@ class Subscription:
                 if message.tag and message.offset is not None:
                     self.next_offset = message.offset + 1
                 return message
+        return None
 
     def has_room(self) -> bool:
         """Any thread. Returns True if the buffer is small enough for further deliveries."""
@@ -181,8 +196,8 @@ class Consumers:
         # The subscriptions whose windows have a running period, or a size that the router does not know.
         self._adapting: set[Subscription] = set()
         self._received: dict[int, int] = {}
-        # For each consumer, ranges as [first tag, last tag, outcome, delay in milliseconds, unseen].
-        self._settled: dict[int, list[list[int]]] = {}
+        # For each consumer, ranges as [first tag, last tag, outcome, delay in milliseconds, unseen, reason].
+        self._settled: dict[int, list[list[Any]]] = {}
         self._has_settled = False
 
     def subscriptions(self) -> list[Subscription]:
@@ -212,9 +227,10 @@ class Consumers:
         """Applies the limits of a Qos request, now and in later sessions."""
         qos = request.frame.request.qos
         subscription.window = None
+        subscription.consume.prefetch_is_default = False
         subscription.consume.prefetch_count = qos.prefetch_count
         subscription.consume.prefetch_bytes = qos.prefetch_bytes
-        if subscription.number and subscription.deferred is None:  # otherwise, resume() sends the limits
+        if subscription.number and subscription.deferred is None:  # otherwise, the end of the pause sends the limits
             qos.consumer = subscription.number
             self._requests.submit(request)
         else:
@@ -223,31 +239,55 @@ class Consumers:
     def pause(self, numbers: Iterable[int]) -> None:
         """Starts no further job on these consumers, and releases their buffered messages."""
         for number in numbers:
-            if (subscription := self._subscribed.get(number)) and subscription.deferred is None:
-                # With no_ack, the buffer has the only copy, so the application keeps getting its messages.
-                subscription.deferred = [] if subscription.consume.no_ack else subscription.withdraw()
-                self._send_pause(subscription)
+            if (subscription := self._subscribed.get(number)) and not subscription.is_leaving:
+                subscription.is_leaving = True
+                self._empty_buffer(subscription)
 
     def resume(self) -> None:
         for subscription in self._subscribed.values():
-            if subscription.deferred is not None:
-                deferred, subscription.deferred = subscription.deferred, None
-                subscription.put(deferred)
-                self._send_pause(subscription)
+            subscription.is_leaving = False
+            self._resume_unless_paused(subscription)
+
+    def rewind(self, subscription: Subscription, message: Message) -> None:
+        """Returns the buffered messages to their queue, so that a requeued message comes before them again."""
+        if subscription.number == message.consumer:
+            self._empty_buffer(subscription)
+        subscription.requeued.discard(message.tag)
+        subscription.notify()
 
     def has_jobs(self, session: Session) -> bool:
         """Returns True while the application holds a delivery that it has not settled."""
         buffered = (len(one.deferred or one.buffer) for one in self._subscribed.values() if not one.consume.no_ack)
         return session.unsettled.total() > sum(buffered)
 
-    def _send_pause(self, subscription: Subscription) -> None:
+    def _empty_buffer(self, subscription: Subscription) -> None:
+        """Pauses a subscription and releases its buffered messages. It then resumes, unless it is leaving."""
+        number = subscription.number
+
         def on_done(request: Request) -> None:
+            if subscription.number != number:
+                return
             # The router sends no delivery after this reply, so all deferred messages can now return to their queue.
             # Keep the messages of a stream, which would not deliver them again.
             if subscription.deferred and subscription.next_offset is None and not request.error:
                 self.release_unseen(subscription.deferred)
                 subscription.deferred = []
+            subscription.unanswered_pauses -= 1
+            self._resume_unless_paused(subscription)
 
+        if subscription.deferred is None:
+            # With no_ack, the buffer has the only copy, so the application keeps getting its messages.
+            subscription.deferred = [] if subscription.consume.no_ack else subscription.withdraw()
+        subscription.unanswered_pauses += 1
+        self._send_limits(subscription, on_done)
+
+    def _resume_unless_paused(self, subscription: Subscription) -> None:
+        if subscription.deferred is not None and not (subscription.is_leaving or subscription.unanswered_pauses):
+            deferred, subscription.deferred = subscription.deferred, None
+            subscription.put(deferred)
+            self._send_limits(subscription, lambda _: None)
+
+    def _send_limits(self, subscription: Subscription, on_done: Callable[[Request], None]) -> None:
         if subscription.window:
             subscription.limit = subscription.window.size
             subscription.admitted = max(subscription.admitted, subscription.limit)
@@ -256,6 +296,8 @@ class Consumers:
             prefetch_count=subscription.limit if subscription.window else subscription.consume.prefetch_count,
             prefetch_bytes=subscription.consume.prefetch_bytes,
             paused=subscription.deferred is not None,
+            # Before a resume, the deliveries that are still on their way to the router must return too.
+            reports_backlog=subscription.deferred is not None and not subscription.is_leaving,
         )
         self._submit(pb.Request(qos=qos), on_done)
 
@@ -271,7 +313,9 @@ class Consumers:
             self._received[subscription.number] = subscription.unreported_tag
             subscription.unreported_tag = 0
 
-    def settle(self, message: Message, outcome: int, delay_ms: int = 0, unseen: bool = False) -> None:
+    def settle(
+        self, message: Message, outcome: int, delay_ms: int = 0, reason: bytes = b"", unseen: bool = False
+    ) -> None:
         """Queues a settlement. Ignores a message from an earlier session, which the broker has requeued."""
         if not message.tag or message.session.ended or message.settled:
             return
@@ -279,10 +323,10 @@ class Consumers:
             self._count(message, unseen)
         self._has_settled = True
         ranges = self._settled.setdefault(message.consumer, [])
-        if ranges and ranges[-1][1:] == [message.tag - 1, outcome, delay_ms, unseen]:
+        if ranges and ranges[-1][1:] == [message.tag - 1, outcome, delay_ms, unseen, reason]:
             ranges[-1][1] = message.tag
         else:
-            ranges.append([message.tag, message.tag, outcome, delay_ms, unseen])
+            ranges.append([message.tag, message.tag, outcome, delay_ms, unseen, reason])
 
     def release_unseen(self, messages: list[Message]) -> None:
         for message in messages:
@@ -294,7 +338,8 @@ class Consumers:
             return self._requests.finish(request, Error(ErrorCode.DISCONNECTED, text))
         if message.tag and not message.settled:
             self._count(message, False)
-        request.frame = _settle_frame(message.consumer, [[message.tag, message.tag, types_pb2.OUTCOME_ACK, 0, False]])
+        ack = [message.tag, message.tag, types_pb2.OUTCOME_ACK, 0, False, b""]
+        request.frame = _settle_frame(message.consumer, [ack])
         self._requests.submit(request)
 
     def flush(self) -> Request | None:
@@ -353,6 +398,7 @@ class Consumers:
                 subscription.next_offset = messages[-1].offset + 1
             if subscription.window:
                 self._add_unsettled(subscription, subscription.window, range(first_tag, first_tag + len(messages)))
+            subscription.keeps_order = deliver.batch.client_keeps_order
             subscription.unreported_tag = deliver.first_tag + len(messages) - 1
             if subscription.deferred is not None and first_tag:
                 subscription.deferred += messages
@@ -386,7 +432,8 @@ class Consumers:
         subscription.number = subscription.consume.consumer = next(self._numbers)
         self._subscribed[subscription.number] = subscription
         subscription.unsettled.clear()
-        if subscription.window:
+        subscription.is_leaving, subscription.unanswered_pauses = False, 0
+        if subscription.consume.prefetch_is_default:
             subscription.window, subscription.qos_at = Window(), 0
             subscription.limit = subscription.admitted = subscription.consume.prefetch_count = subscription.window.size
         if subscription.next_offset is not None:
@@ -429,6 +476,8 @@ class Consumers:
             if not any(last.header is GAP for last in list(subscription.buffer)[-1:]):
                 subscription.put([Message(Session("", 0), 0, 0, GAP, b"", False, 0, None)])
         subscription.active = subscription.established = True
+        if accepted.prefetch_is_unlimited and subscription.consume.prefetch_is_default:
+            subscription.window, subscription.consume.prefetch_count = None, 0
         if subscription.next_offset is None and accepted.HasField("offset"):
             subscription.next_offset = accepted.offset
         if subscription.closing:
@@ -529,8 +578,9 @@ class Consumers:
             self.release_unseen(subscription.withdraw(excess))
 
 
-def _settle_frame(consumer: int, ranges: list[list[int]]) -> pb.ClientFrame:
+def _settle_frame(consumer: int, ranges: list[list[Any]]) -> pb.ClientFrame:
     frame = pb.ClientFrame(settle=pb.Settle(consumer=consumer))
-    for first, last, outcome, delay_ms, unseen in ranges:
-        frame.settle.settled.add(tags={"first": first, "last": last}, outcome=outcome, delay_ms=delay_ms, unseen=unseen)
+    for first, last, outcome, delay_ms, unseen, reason in ranges:
+        tags = {"first": first, "last": last}
+        frame.settle.settled.add(tags=tags, outcome=outcome, delay_ms=delay_ms, unseen=unseen, reason=reason)
     return frame

@@ -24,6 +24,8 @@ _MAX_EVENTS = 10_000
 # Before a move, new work waits this long for the answers to earlier work, which may never come.
 _MAX_DEFERRAL = 1.0
 _DEPARTURE_CHECK_INTERVAL = 0.02
+# A client whose fixed password is refused gives up after this time, so that a supervisor can restart it.
+_MAX_REFUSED_TIME = 120.0
 
 
 class Protocol:
@@ -50,6 +52,8 @@ class Protocol:
         self._options = options
         self._blocked_shards: set[int] = set()
         self._blocked_reason: str | None = None
+        self._had_session = False
+        self._refused_since = math.inf
         self._hello = pb.Hello(
             protocol_version=1,
             client_name=options.client_name,
@@ -161,7 +165,7 @@ class Protocol:
         if not session.open:
             self._emit(log.debug, "cannot connect to %s: %s", session.endpoint, reason)
             self._emit(self._options.on_attempt_failed, session.endpoint, reason)
-            if self.routers.all_refused():
+            if self._gives_up(reason, now):
                 text = f"every router refused the client: {self.routers.describe_errors()}"
                 if reason.code == ErrorCode.ACCESS_REFUSED and not self._hello.password:
                     text += "; pass user= and password= to connect(), which ignores SEGUE_USER and SEGUE_PASSWORD"
@@ -182,6 +186,17 @@ class Protocol:
             self.close(reason)
         elif not self.error:
             self._emit(self._options.on_state, ConnectionState.CONNECTING, reason)
+
+    def _gives_up(self, reason: Error, now: float) -> bool:
+        """Returns True if a failed connection attempt ends the connection."""
+        if not self._had_session or reason.code != ErrorCode.ACCESS_REFUSED:
+            return self.routers.all_refused()
+        # The password may be in the middle of a change.
+        if self._refused_since == math.inf:
+            self._refused_since = now
+            self._emit(log.warning, "the login was refused, and will be tried again: %s", reason)
+        has_fixed_password = not (self._options.token or self._options.password_file)
+        return has_fixed_password and now - self._refused_since >= _MAX_REFUSED_TIME
 
     def _defers_work(self, session: Session, now: float) -> bool:
         """Returns True if new work must wait for a move. While the application has jobs, it can use the connection."""
@@ -211,6 +226,7 @@ class Protocol:
                 self._emit(log.info, "connected to router %s at %s", frame.hello_ok.router_id, session.endpoint)
                 self._emit(self._options.on_state, ConnectionState.CONNECTED, None)
                 session.limits, session.open = frame.hello_ok, True
+                self._had_session, self._refused_since = True, math.inf
                 self.publishes.begin_session(session.limits)
                 self.opened.fire()
             case "reply":
