@@ -125,9 +125,10 @@ struct Consumer {
   bool has_unwritten() const;
   /// Updates `progressed_at`. Call at least once per second.
   void note_progress(TimePoint now) {
-    const std::uint64_t oldest =
-        tags ? tags->oldest_held() : first().base + first().oldest_unsettled();
-    if (std::exchange(oldest_held, oldest) != oldest || unsettled() == 0) progressed_at = now;
+    std::uint64_t oldest = 0;
+    if (unsettled() > 0)
+      oldest = tags ? tags->oldest_held() : first().base + first().oldest_unsettled();
+    if (std::exchange(oldest_held, oldest) != oldest || oldest == 0) progressed_at = now;
   }
   /// Counts an extension of the oldest delivery's timeout as progress, because its job is alive.
   void note_extensions(const v1::Settle& settle, TimePoint now) {
