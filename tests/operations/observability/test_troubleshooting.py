@@ -166,7 +166,8 @@ def test_why_is_this_queue_growing(cluster, console):
     worker.connection.close()
 
     # By now, most of the minute after which a consumer counts as stalled has passed.
-    assert re.search(r"mailer.* has held 5 messages for \d+m", diagnosis(cluster, console, "stuck", "Stalled consumer"))
+    stalled = diagnosis(cluster, console, "stuck", "Stalled consumer")
+    assert re.search(r"mailer.* holds 5 messages, and has not acknowledged the oldest for \d+m", stalled)
     assert "mailer" in cluster.segue("queue", "show", "stuck")
     needs_attention(cluster, "stuck", "stalled_consumer")
     needs_attention(cluster, "slow", "no_consumer")
@@ -175,7 +176,7 @@ def test_why_is_this_queue_growing(cluster, console):
     console.after_refresh("td", "stuckStalled consumer")
     console.find("td", "healthy", exact=True)
     console.click_element("a", "Show only those that need attention")
-    console.find("tbody tr:first-child", "stuckStalled consumerA consumer has held 5 messages")
+    console.find("tbody tr:first-child", "stuckStalled consumerA consumer holds 5 messages")
     assert console.query("td", "healthy") is None
     console.click("Overview")
     console.find("tr", "slowNo consumer", console.card("Queues that need attention"))
