@@ -37,6 +37,8 @@ MessageBatchPtr MemoryBudget::track(MessageBatchPtr batch, std::size_t bytes) {
 
 void MemoryBudget::set_process_bytes(std::uint64_t bytes) {
   shares_.metadata = bytes - std::min(bytes, MemoryShares::kFixedBytes + used());
+  const std::uint64_t fifths = metadata_nearly_high_ ? 3 : 4;
+  metadata_nearly_high_ = shares_.metadata > shares_.high_metadata_bytes() / 5 * fifths;
 }
 
 storage::LoadedMessages MemoryBudget::tracked(const storage::LoadedMessages& loaded) {

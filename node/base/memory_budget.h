@@ -53,9 +53,9 @@ class MemoryBudget {
   void set_process_bytes(std::uint64_t bytes);
   /// Returns true if clients must not create more queues, exchanges, bindings or consumers.
   bool metadata_high() const { return shares_.metadata > shares_.high_metadata_bytes(); }
-  bool metadata_nearly_high() const {
-    return shares_.metadata > shares_.high_metadata_bytes() / 5 * 4;
-  }
+  /// Returns true from four fifths of that limit on, until the metadata is down to three fifths.
+  /// Measurements include short-lived buffers, so an alarm with one threshold would flap.
+  bool metadata_nearly_high() const { return metadata_nearly_high_; }
   /// Returns true if clients must not publish either, because stored messages need metadata too.
   bool metadata_full() const { return shares_.metadata > shares_.max_metadata_bytes(); }
 
@@ -75,6 +75,7 @@ class MemoryBudget {
   MemoryShares shares_;
   MemoryAccount account_;
   std::uint64_t group_bytes_ = 0;
+  bool metadata_nearly_high_ = false;
 };
 
 }  // namespace segue::node

@@ -24,5 +24,19 @@ TEST(MemoryBudget, CopiesASliceThatWouldKeepAMuchLargerFrameAlive) {
   EXPECT_EQ(frame.owner().use_count(), 1);
 }
 
+TEST(MemoryBudget, KeepsWarningWhileTheMetadataWaversAroundTheThreshold) {
+  MemoryBudget budget(1 << 30);
+  const auto warns_at = [&](std::uint64_t percent) {
+    const std::uint64_t metadata = budget.shares().high_metadata_bytes() / 100 * percent;
+    budget.set_process_bytes(MemoryShares::kFixedBytes + metadata);
+    return budget.metadata_nearly_high();
+  };
+  EXPECT_FALSE(warns_at(79));
+  EXPECT_TRUE(warns_at(81));
+  EXPECT_TRUE(warns_at(70));
+  EXPECT_FALSE(warns_at(59));
+  EXPECT_FALSE(warns_at(70));
+}
+
 }  // namespace
 }  // namespace segue::node
