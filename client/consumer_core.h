@@ -41,7 +41,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
     Consumer::Handler handler{};
     /// See ExchangeSubscription::on_gap.
     std::function<void()> on_gap{};
-    /// See v1::Consume.is_worker_pool.
+    /// True for the consumer of Connection::serve(), which runs several jobs at once.
     bool is_worker_pool = false;
   };
 
@@ -63,9 +63,11 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   bool has_ended(std::uint64_t session) const {
     return is_inherited() || session != mailbox_->session();
   }
-  /// Returns true if the application has taken this delivery, and not settled it.
+  /// Returns true if the application has received this delivery, but has not yet acknowledged,
+  /// rejected or requeued it.
   bool holds(std::uint64_t session, std::uint64_t tag) const;
-  /// Prints once that a stream cannot delay a retry. No call could return that error.
+  /// Warns once on stderr that a stream ignores retry delays. Delivery::requeue() returns nothing,
+  /// so it cannot report this as an error.
   void warn_of_ignored_delay();
   Result<int> descriptor();
   /// Starts the thread that runs the handler, if there is one.

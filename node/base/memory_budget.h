@@ -53,8 +53,8 @@ class MemoryBudget {
   void set_process_bytes(std::uint64_t bytes);
   /// Returns true if clients must not create more queues, exchanges, bindings or consumers.
   bool metadata_high() const { return shares_.metadata > shares_.high_metadata_bytes(); }
-  /// Returns true from four fifths of that limit on, until the metadata is down to three fifths.
-  /// Measurements include short-lived buffers, so an alarm with one threshold would flap.
+  /// Becomes true when the metadata exceeds 80 % of the limit of metadata_high(), and false again
+  /// at 60 %. The gap keeps temporary buffers from switching the alarm on and off.
   bool metadata_nearly_high() const { return metadata_nearly_high_; }
   /// Returns true if clients must not publish either, because stored messages need metadata too.
   bool metadata_full() const { return shares_.metadata > shares_.max_metadata_bytes(); }

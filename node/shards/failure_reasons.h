@@ -30,7 +30,8 @@ class FailureReasons {
     NumberRange sequences;
     std::string reason;
   };
-  /// Returns the longest prefix of `sequences` that has one reason, or none.
+  /// Returns the reason of the first message in `sequences`, and the range of consecutive messages
+  /// that share it. The reason is empty if they have none.
   Entry first_of(QueueId lane, NumberRange sequences) const;
 
  private:

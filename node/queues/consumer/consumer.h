@@ -122,7 +122,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   bool displaces() const { return displaces_; }
   /// Returns true if deliveries state their messages' offsets or positions.
   bool reports_positions() const { return reports_positions_; }
-  /// See v1::Consume.is_worker_pool.
+  /// Returns true if the client runs several jobs at once with serve(). Such a consumer gets one
+  /// message of each group at a time, and its failed jobs always have a retry backoff.
   bool is_worker_pool() const { return is_worker_pool_; }
   bool pauses_on_timeout() const { return pauses_on_timeout_; }
 

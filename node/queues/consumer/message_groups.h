@@ -56,7 +56,7 @@ class MessageGroups {
 
   /// Switches strict order on or off.
   void set_strict(bool is_strict);
-  /// Returns true if `consumer` may have only one unsettled delivery of each group.
+  /// Returns true if `consumer` must settle a group's message before it gets that group's next one.
   bool is_strict_for(const Consumer& consumer) const;
 
   /// Specifies which consumer may receive the next new message of a group.
@@ -73,7 +73,8 @@ class MessageGroups {
   bool is_full() const {
     return waiting_ >= min_window_ && (waiting_ >= kMaxWindow || memory_.groups_are_full());
   }
-  /// Returns true if the current lookahead is used up. Unlike the hard limit, widen() can raise it.
+  /// Returns true if so many messages wait for their groups that no more should be read for now.
+  /// widen() allows more, unless is_full() is true.
   bool has_enough() const {
     return waiting_ >= std::max(window_, is_strict_ ? kStrictWindow : min_window_) || is_full();
   }

@@ -10,9 +10,10 @@ namespace {
 /// From this many crashes beyond the limit on, a crash also accuses the oldest delivery. Otherwise
 /// a job that is never alone could crash its worker for ever.
 constexpr std::uint32_t kMaxUnexplainedCrashes = 5;
-/// The spared messages return within this time, which doubles with each further crash.
+/// Messages that have reached the delivery limit, but are not blamed for the crash, are requeued
+/// with different delays up to this one. It doubles with each further crash.
 constexpr std::int64_t kFirstSpreadMs = 4000;
-/// They return in at most this many groups, because each group costs memory.
+/// The maximum number of different delays for one crash, because each is tracked in memory.
 constexpr std::uint64_t kMaxGroups = 32;
 
 /// Returns by how much the message's delivery count exceeds the limit, or nullopt if it is below.
@@ -54,7 +55,7 @@ bool CrashVerdict::accuses(const Lane& lane, Sequence sequence) const {
 }
 
 void CrashVerdict::requeue(ShardSettler& settler, Lane& lane, NumberRange sequences) {
-  // A limit of 0 promises that no message is delivered twice, so it spares none.
+  // Give no extra attempts if the queue has no delivery limit, or if a limit of 0 forbids them.
   if (lane.queue_settings().delivery_limit.value_or(0) == 0)
     return settler.requeue(lane, sequences, 0, RequeueCause::kAbandoned);
   lane.messages.redeliveries().acquit(sequences);
