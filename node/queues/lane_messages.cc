@@ -411,6 +411,7 @@ void LaneMessages::forget_backoff_keys() {
 }
 
 std::optional<NumberRange> LaneMessages::first_unkeyed() const {
+  if (!sets_.allocated()) return std::nullopt;
   const RangeSet& unkeyed = sets_->unkeyed;
   if (unkeyed.empty() || unkeyed.front().first >= cursor_.value) return std::nullopt;
   return NumberRange{unkeyed.front().first, std::min(unkeyed.front().last, cursor_.value - 1)};

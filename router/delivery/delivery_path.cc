@@ -573,7 +573,7 @@ void DeliveryPath::on_tick() {
   for (const auto& [id, subscription] : consumers_.subscriptions()) {
     Consumer& consumer = *subscription->consumer;
     consumer.note_progress(time_.now);
-    flow_.review_trials(consumer);
+    if (consumer.trials_end_at) flow_.review_trials(consumer);
     if (!subscription->unsent.empty()) flow_.release_forwarded(*subscription);
     if (subscription->deadline > time_.now) continue;
     if (subscription->state == Subscription::State::kCancelling) cancelling.push_back(id);

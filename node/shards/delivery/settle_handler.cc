@@ -43,7 +43,7 @@ void update_pins(StreamCursor& cursor, const std::vector<Unacked::Run>& runs, v1
 
 SettleHandler::Work::Work(PeerId peer_id, const v1::PeerSettle& settle)
     : peer(peer_id), consumer(settle.consumer()), confirm_id(settle.confirm_id()) {
-  if (settle.has_crash()) crash = settle.crash();
+  if (settle.has_crash()) crash = std::make_unique<v1::Crash>(settle.crash());
   tags.reserve(static_cast<std::size_t>(settle.settled_size()));
   for (const v1::SettledTags& part : settle.settled()) {
     const bool is_retry = part.outcome() == v1::OUTCOME_RETRY;
@@ -173,7 +173,7 @@ void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, st
     consumer.stream()->has_skipped = true;
   }
   if (work.crash && !work.verdict && !consumer.unacked().empty())
-    work.verdict.emplace(queues_, consumer.unacked(), *work.crash);
+    work.verdict = std::make_unique<CrashVerdict>(queues_, consumer.unacked(), *work.crash);
   std::vector<Unacked::Run> runs;
   const std::size_t ranges_before = consumer.unacked().ranges();
   work.settled += subscriptions_.take(consumer, numbers, budget, runs);
@@ -237,7 +237,7 @@ void SettleHandler::settle_runs(const Consumer& consumer, const std::vector<Unac
         consumer.is_worker_pool() ? RequeueCause::kWorkerFailed : RequeueCause::kRequested;
     subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms),
                            tags.unseen ? RequeueCause::kAbandoned : requested, work.paused,
-                           work.verdict && tags.unseen ? &*work.verdict : nullptr);
+                           tags.unseen ? work.verdict.get() : nullptr);
   }
   // A release requeues messages without raising their delivery counts. It needs no log record,
   // because a restart requeues unsettled messages anyway.

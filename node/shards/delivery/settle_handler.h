@@ -1,5 +1,6 @@
 #pragma once
 
+#include <memory>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -51,8 +52,8 @@ class SettleHandler {
     /// iterations, extend() continues after this tag.
     std::uint64_t extended = 0;
     Subscriptions::PausedQueues paused{};
-    std::optional<v1::Crash> crash{};
-    std::optional<CrashVerdict> verdict{};
+    std::unique_ptr<v1::Crash> crash{};
+    std::unique_ptr<CrashVerdict> verdict{};
     /// Set if this request changed a durable queue. The reply then waits for the shard to commit.
     Shard* shard = nullptr;
     bool sync = false;

@@ -7,7 +7,7 @@ import pytest
 from pika import spec
 
 from cluster import eventually, running_cluster
-from queue_helpers import bodies, interrupt, open_channel, pending, publish, status, take
+from queue_helpers import bodies, cluster_for, interrupt, open_channel, pending, publish, status, take
 
 pytestmark = pytest.mark.slow
 
@@ -68,6 +68,26 @@ def test_a_crashing_job_takes_no_other_with_it(broker, prefetch, arguments):
             done.add(job.body)
     assert await_dead_letters(broker, queue) == [POISON]
     channel.connection.close()
+
+
+@pytest.mark.parametrize("fault", ["move", "failover"])
+def test_a_fault_between_two_crashes_dead_letters_no_other_job(make_cluster, fault):
+    cluster = cluster_for(fault, make_cluster)
+    queue, done = declare(cluster, JOBS), set()
+    take(channel := work(cluster, queue), len(JOBS), ack=False)
+    crash(cluster, queue, channel)
+    interrupt(cluster, queue, fault)
+    channel, crashes = work(cluster, queue), 1
+    while len(done) < len(JOBS) - 1 or any(item["payload"].encode() == POISON for item in browse(cluster, queue)):
+        job = channel.receive()
+        if job.body == POISON:
+            crash(cluster, queue, channel)
+            eventually(lambda: all(item["state"] != "unsettled" for item in browse(cluster, queue)))
+            channel, crashes = work(cluster, queue), crashes + 1
+        else:
+            channel.ack(job.method.delivery_tag)
+            done.add(job.body)
+    assert await_dead_letters(cluster, queue) == [POISON] and crashes <= 3
 
 
 def test_a_suspect_gets_its_last_attempt_alone_until_a_batch_worker_has_waited(broker):
