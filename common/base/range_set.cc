@@ -5,11 +5,6 @@
 
 namespace segue {
 
-bool RangeSet::contains(std::uint64_t number) const {
-  NumberRange found;
-  return find_from(number, &found) && found.first <= number;
-}
-
 bool RangeSet::find_from(std::uint64_t number, NumberRange* found) const {
   auto at = ranges_.upper_bound(number);
   if (at != ranges_.begin() && std::prev(at)->second >= number) --at;

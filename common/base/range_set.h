@@ -27,7 +27,10 @@ class RangeSet {
   NumberRange front() const { return {ranges_.begin()->first, ranges_.begin()->second}; }
   /// Returns the highest integer. Requires a non-empty set.
   std::uint64_t highest() const { return ranges_.rbegin()->second; }
-  bool contains(std::uint64_t number) const;
+  bool contains(std::uint64_t number) const {
+    NumberRange range;
+    return !empty() && find_from(number, &range) && range.first <= number;
+  }
   /// Finds the first range that contains or follows `number`. Returns false if there is none.
   bool find_from(std::uint64_t number, NumberRange* found) const;
 

@@ -118,8 +118,8 @@ std::vector<std::string_view> changeable_argument_names() {
 
 const v1::FieldValue* value_of(const v1::QueueDefinition& definition,
                                const QueueArgument& argument) {
-  if (definition.arguments().empty()) return nullptr;  // saves copying and hashing the name
-  const auto found = definition.arguments().find(std::string(argument.name));
+  if (definition.arguments().empty()) return nullptr;  // saves hashing the name
+  const auto found = definition.arguments().find(argument.name);
   return found == definition.arguments().end() ? nullptr : &found->second;
 }
 

@@ -47,12 +47,13 @@ SettleHandler::Work::Work(PeerId peer_id, const v1::PeerSettle& settle)
   tags.reserve(static_cast<std::size_t>(settle.settled_size()));
   for (const v1::SettledTags& part : settle.settled()) {
     const bool is_retry = part.outcome() == v1::OUTCOME_RETRY;
-    tags.push_back({{part.tags().first(), part.tags().last()},
-                    is_retry ? v1::OUTCOME_REQUEUE : part.outcome(),
-                    part.delay_ms(),
-                    part.unseen(),
-                    is_retry,
-                    failure_reason(part.reason())});
+    Tags& added = tags.emplace_back();
+    added.numbers = {part.tags().first(), part.tags().last()};
+    added.outcome = is_retry ? v1::OUTCOME_REQUEUE : part.outcome();
+    added.delay_ms = part.delay_ms();
+    added.unseen = part.unseen();
+    added.is_retry = is_retry;
+    if (!part.reason().empty()) added.reason = failure_reason(part.reason());
   }
 }
 
