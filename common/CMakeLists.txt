@@ -1,6 +1,6 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
 set(layers base text json/writer process names proto_helpers messages sockets zmq crypto json/reader config catalog
-           routing rules certificates monitoring json/objects definitions http_client tcp_server http_server metrics
+           routing rules selection certificates monitoring json/objects definitions http_client tcp_server http_server metrics
            service allocator)
 
 # Generates the protocol classes, which are included as "segue/v1/<file>.pb.h".
@@ -57,8 +57,8 @@ if(NOT PROJECT_IS_TOP_LEVEL)
 endif()
 segue_install_common()
 
-segue_library(segue_common FOLDERS crypto json/reader config catalog routing rules monitoring definitions json/objects
-  COLD crypto json config catalog rules definitions
+segue_library(segue_common FOLDERS crypto json/reader config catalog routing rules selection monitoring definitions json/objects
+  COLD crypto json config catalog rules selection definitions
   LIBRARIES segue_zmq PkgConfig::PCRE2 PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp)
 # Embeds the settings of the default broker. See config/default_broker.h.
 set(packaged_config_file ${PROJECT_SOURCE_DIR}/deploy/debian/cluster.yaml)

@@ -107,7 +107,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         departed(router_id, config.timeouts, catalog, nodes, catalog_requests, time, log),
         peers(router_id, catalog, nodes, departed, sessions, time,
               [this](const v1::RouterQuery& query) { return answer(query); }),
-        queues(lookup, node_requests, delivery, routes, peers),
+        queues(lookup, node_requests, delivery, peers),
+        takes(lookup, node_requests, routes, sessions, time),
         gets(lookup, delivery.gets(), publish, sessions, time),
         lists(lookup, node_requests, usage, sessions, budget),
         report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, memory,
@@ -125,8 +126,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         explainer(config.mqtt.exchange, catalog, sessions),
         attention(lookup, leaders, node_requests, peers, sessions, budget, time),
         requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions,
-                 {topology, queues, gets, delivery, lists, cluster, connections, history, traces,
-                  explainer, attention},
+                 {topology, queues, takes, gets, delivery, lists, cluster, connections, history,
+                  traces, explainer, attention},
                  budget, audit),
         exclusive(lookup, catalog_requests, sessions, time, log),
         authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
@@ -269,6 +270,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   DepartedRouters departed;
   RouterPeers peers;
   QueueRequests queues;
+  TakeRequests takes;
   GetRequests gets;
   ListRequests lists;
   ClusterReport report;
@@ -513,6 +515,7 @@ void Router::on_tick() {
   components_->core.set_room_for_lightweight(components_->memory.has_room_for_lightweight());
   components_->usage.on_tick();
   components_->lists.on_tick();
+  components_->takes.on_tick();
   components_->publish.stats().on_tick();
   components_->publish.traces().on_tick(components_->time.now);
   components_->peers.on_tick();

@@ -14,6 +14,7 @@
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
 #include "cli/local_cluster/node_program.h"
+#include "cli/messages/connection_session.h"
 #include "cli/messages/queue_restore.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
@@ -440,9 +441,7 @@ class RestoreCommand final : public SessionCommand {
   }
   std::string queue() const override { return queue_; }
   client::ConnectionOptions connection_options() const override {
-    client::ConnectionOptions options;
-    options.full_timeout = std::chrono::milliseconds(200);  // lets Ctrl-C interrupt a publish
-    return options;
+    return ConnectionSession::connection_options();
   }
 
   int run_with(Console& console, client::Connection& connection) override {

@@ -6,12 +6,14 @@
 
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
-#include "cli/messages/browse_reader.h"
-#include "cli/messages/message_filter.h"
+#include "cli/messages/connection_session.h"
 #include "cli/messages/ndjson.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
+#include "client/wire/convert.h"
 #include "common/messages/redrive.h"
+#include "common/proto_helpers/message_state.h"
+#include "common/selection/queue_scan.h"
 #include "common/text/time_text.h"
 
 namespace segue::cli {
@@ -37,8 +39,8 @@ constexpr const char* kBrowseDescription =
     "  segue browse orders --ndjson | jq -r .properties.message_id\n";
 
 /// Returns a line about the message's last dead-lettering, or "".
-std::string death_line(const client::Properties& properties) {
-  const std::optional<LastDeath> death = last_death_in(properties);
+std::string death_line(const v1::Properties& properties) {
+  const std::optional<LastDeath> death = last_death_of(properties);
   if (!death) return "";
   return fmt::format("  dead-lettered by queue {} at {}: {}{}{}\n", printable(death->queue),
                      local_time(death->time_ms), printable(death->reason),
@@ -47,12 +49,7 @@ std::string death_line(const client::Properties& properties) {
 
 class BrowseCommand final : public SessionCommand {
  public:
-  Status check(const OptionTable& /*options*/) override {
-    for (const std::string& expression : filters_) {
-      SEGUE_RETURN_IF_ERROR(filter_.add(expression));
-    }
-    return Status::ok();
-  }
+  Status check(const OptionTable& /*options*/) override { return filter_.add(filters_); }
 
  protected:
   void declare_options(OptionTable& options) override {
@@ -68,53 +65,58 @@ class BrowseCommand final : public SessionCommand {
   std::string queue() const override { return queue_; }
 
   int run_with(Console& console, client::Connection& connection) override {
-    BrowseReader reader(connection.admin(), queue_, after_, delayed_);
+    ConnectionSession session(console, connection);
+    QueueScan scan(session, {.queue = queue_,
+                             .filter = filter_,
+                             .start = {.is_in_delayed = delayed_, .after = after_},
+                             .only_delayed = delayed_});
     std::uint64_t shown = 0;
-    bool more = true;
-    while (more && shown < max_) {
+    while (scan.has_more() && shown < max_) {
       if (console.stop_requested()) return kExitInterrupted;
-      const auto messages = reader.next();
-      if (!messages) return report(console, fmt::format("browse '{}'", queue_), messages.error());
-      more = !messages->empty();
-      for (const BrowseReader::Entry& entry : *messages) {
-        if (shown == max_ || !filter_.matches(entry.message.header)) continue;
-        if (!console.write(text_of(entry))) return output_failed(console);
+      const Result<Matches> matches = scan.next(max_ - shown);
+      if (!matches)
+        return report(console, fmt::format("browse '{}'", queue_),
+                      session.error_of(matches.status()));
+      for (const FoundMessage& found : matches->messages) {
+        if (!console.write(text_of(found))) return output_failed(console);
         ++shown;
       }
       if (!console.flush()) return output_failed(console);
     }
-    return finish(console, reader, shown);
+    return finish(console, scan, shown);
   }
 
  private:
-  std::string text_of(const BrowseReader::Entry& entry) const {
-    const client::MessageHeader& header = entry.message.header;
+  std::string text_of(const FoundMessage& entry) const {
+    const client::MessageHeader header = client::from_wire(entry.message.header);
+    const std::string_view body = entry.message.body.view();
+    const std::string_view state = entry.state ? state_name(*entry.state) : "";
     if (ndjson_) {
-      BrowsedMessage message{entry.position, header.exchange,           header.routing_key,
-                             std::nullopt,   entry.message.body.size(), entry.due_ms,
-                             entry.state,    entry.delivery_count};
-      if (!headers_only_) message.body = entry.message.body;
+      BrowsedMessage message{entry.position, header.exchange,     header.routing_key,
+                             std::nullopt,   body.size(),         std::nullopt,
+                             state,          entry.delivery_count};
+      if (delayed_) message.due_ms = entry.due_ms;
+      if (!headers_only_) message.body = body;
       return browsed_line(queue_, message, header.properties);
     }
     std::string text = fmt::format("#{}", entry.position);
     if (!header.exchange.empty()) text += "  exchange " + printable(header.exchange);
     text += "  key " + printable(header.routing_key);
-    text += fmt::format("  {} B", entry.message.body.size());
-    if (!entry.state.empty())
-      text += fmt::format("  {}  delivery count {}", entry.state, entry.delivery_count);
-    if (entry.due_ms) append_time(text += "  due ", *entry.due_ms);
+    text += fmt::format("  {} B", body.size());
+    if (entry.state) text += fmt::format("  {}  delivery count {}", state, entry.delivery_count);
+    if (delayed_) append_time(text += "  due ", entry.due_ms);
     if (!(header.properties == client::Properties())) {
       text += "  " + properties_text(header.properties);
     }
-    text += '\n' + death_line(header.properties);
-    if (!headers_only_) text += fmt::format("  {}\n", printable(entry.message.body));
+    text += '\n' + death_line(entry.message.header.properties());
+    if (!headers_only_) text += fmt::format("  {}\n", printable(body));
     return text;
   }
 
-  int finish(Console& console, const BrowseReader& reader, std::uint64_t shown) const {
-    if (reader.corrupt() > 0) {
+  int finish(Console& console, const QueueScan& scan, std::uint64_t shown) const {
+    if (scan.corrupt() > 0) {
       console.note(fmt::format("segue: skipped {}: corrupt on the node's disk",
-                               counted(reader.corrupt(), "message")));
+                               counted(scan.corrupt(), "message")));
       return kExitRefused;
     }
     if (shown > 0) return kExitOk;

@@ -16,10 +16,10 @@
 #include "cli/messages/settle_plan.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
-#include "cli/terminal/time_text.h"
 #include "common/names/rabbitmq_names.h"
 #include "common/names/reply_queue.h"
 #include "common/text/parse_integer.h"
+#include "common/text/time_text.h"
 
 namespace segue::cli {
 

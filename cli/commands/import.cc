@@ -1,17 +1,20 @@
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <vector>
 
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
+#include "cli/messages/connection_session.h"
 #include "cli/messages/export_format.h"
-#include "cli/messages/publish_feed.h"
+#include "cli/messages/selection_notes.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/input_file.h"
 #include "cli/terminal/table_output.h"
-#include "client/wire/convert.h"
+#include "common/base/clock.h"
+#include "common/messages/redrive.h"
 
 namespace segue::cli {
 
@@ -19,23 +22,19 @@ namespace {
 
 constexpr const char* kImportDescription =
     "Reads the output of `segue export` from standard input, publishes the messages and waits for "
-    "confirms. The destination queue must exist. Bodies, properties and headers are kept, but "
-    "delays are not applied again. The original exchange and routing key are kept only with "
-    "--original-exchange. The queue's deduplication window applies as usual. To import exchanges, "
-    "queues and users instead, use `segue definitions import`.\n\n"
+    "confirms. The destination queue must exist. Messages keep their bodies, properties, "
+    "exchanges, "
+    "routing keys and due times, and are not deduplicated; see docs/reference/moving-messages.md. "
+    "To import exchanges, queues and users instead, use `segue definitions import`.\n\n"
     "A corrupt or truncated file is imported up to the first bad block. Running the command "
     "again publishes every message again, so after a failure it prints the --skip value that "
     "resumes without a gap.\n\n"
     "Exit codes: 1 messages were rejected or unroutable; 64 --skip exceeds the number of messages; "
-    "74 the input is corrupt, truncated or not an export.\n\n"
+    "74 the input is corrupt, truncated or not an export; 75 some outcomes are unknown.\n\n"
     "Examples:\n"
     "  segue import < orders.segue\n"
     "  segue import copy < orders.segue\n"
     "  segue import copy --skip 12000 < orders.segue\n";
-
-/// After this many body bytes, the import waits for all confirms. This keeps the --skip value that
-/// it suggests after a failure up to date.
-constexpr std::uint64_t kConfirmIntervalBytes = 16 << 20;
 
 class ImportCommand final : public SessionCommand {
  public:
@@ -54,40 +53,26 @@ class ImportCommand final : public SessionCommand {
     options.positional(
         queue_, {"QUEUE", "the destination queue (default: the exported queue's name)", false,
                  OptionTable::Names::kQueues});
-    options.flag(route_, {"original-exchange", 0, "",
-                          "publish with each message's original exchange and routing key"});
+    options.flag(route_,
+                 {"original-exchange", 0, "",
+                  "route each message through its original exchange, instead of into one queue"});
     options.number(skip_, {"skip", 0, "N", "skip the first N messages"}, 0, UINT64_MAX);
   }
   std::string timeout_help() const override { return "to connect (does not apply to confirms)"; }
   std::string queue() const override { return queue_; }
   client::ConnectionOptions connection_options() const override {
-    client::ConnectionOptions options;
-    options.full_timeout = std::chrono::milliseconds(200);
-    return options;
+    return ConnectionSession::connection_options();
   }
 
   int run_with(Console& console, client::Connection& connection) override {
     auto input = InputFile::open(console, "", "an export file");
     if (!input) return fail(console, input.status().message(), kExitInputOutput);
-    PublishFeed feed(console, connection);
-    int code = read(console, connection, *input, feed);
-    const bool settled = feed.wait_for_confirms();
+    ConnectionSession session(console, connection);
+    QueueWriter writer(session, {});
+    const int code = read(console, connection, *input, writer);
     console.end_progress();
-    const PublishFeed::Counts counts = feed.counts();
-    const bool refused = counts.rejected > 0 || counts.unroutable > 0;
-    if (settled && !refused) confirmed_prefix_ = counts.published;
-    if (refused) {
-      console.note(fmt::format("segue: {} of {} were refused, or reached no queue{}",
-                               grouped(counts.rejected + counts.unroutable),
-                               counted(counts.published, "message"),
-                               counts.reason.empty() ? "" : ": " + printable(counts.reason)));
-      if (code == kExitOk) code = kExitRefused;
-    }
-    if (!settled && code == kExitOk) {
-      code = console.stop_requested() ? kExitInterrupted : kExitTimeout;
-      console.note(
-          fmt::format("segue: no confirm received for {}", counted(counts.open(), "message")));
-    }
+    const QueueWriter::Counts& counts = writer.counts();
+    note_written(console, counts, "imported");
     if (code == kExitOk && skipped_ < skip_) {
       return fail(console,
                   fmt::format("--skip {} exceeds the {} in the file; nothing was imported", skip_,
@@ -96,21 +81,23 @@ class ImportCommand final : public SessionCommand {
     }
     if (code == kExitOk) {
       console.write(
-          fmt::format("imported {}{}\n", counted(counts.confirmed, "message"),
+          fmt::format("imported {}{}\n", counted(counts.stored, "message"),
                       route_ ? std::string() : fmt::format(" into '{}'", printable(queue_))));
       return code;
     }
-    console.note(
-        fmt::format("segue: imported {}{}{}", counted(confirmed_prefix_, "message"),
-                    counts.published > confirmed_prefix_ ? ", possibly more" : "",
-                    skip_ + confirmed_prefix_ == 0
-                        ? std::string()
-                        : fmt::format("; to resume, use --skip {}", skip_ + confirmed_prefix_)));
+    std::string advice;
+    if (skip_ + stored_prefix_ > 0)
+      advice = fmt::format("; to resume, use --skip {}", skip_ + stored_prefix_);
+    if (counts.stored > stored_prefix_)
+      advice +=
+          fmt::format("; a repeat will duplicate {}", grouped(counts.stored - stored_prefix_));
+    console.note(fmt::format("segue: imported {}{}", counted(counts.stored, "message"), advice));
     return code;
   }
 
  private:
-  int read(Console& console, client::Connection& connection, InputFile& input, PublishFeed& feed) {
+  int read(Console& console, client::Connection& connection, InputFile& input,
+           QueueWriter& writer) {
     ExportParser parser;
     std::string bytes;
     while (true) {
@@ -134,7 +121,7 @@ class ImportCommand final : public SessionCommand {
           code = find_queue(console, connection, parser.header());
           break;
         case ExportParser::Kind::kBlock:
-          code = publish(console, *event->messages, feed);
+          code = publish(console, *event->messages, writer);
           break;
         case ExportParser::Kind::kEnd:
           // Read once more, so that the parser can reject data after the end marker.
@@ -157,72 +144,33 @@ class ImportCommand final : public SessionCommand {
     return report(console, fmt::format("import into '{}'", queue_), found.error());
   }
 
-  int publish(Console& console, const MessageBatch& messages, PublishFeed& feed) {
-    if (skipped_ + messages.count() <= skip_) {
-      skipped_ += messages.count();
-      return kExitOk;
-    }
-    const std::vector<client::PreparedHeader> headers = prepare(messages);
-    for (std::uint32_t i = 0; i < messages.count(); ++i) {
-      if (skipped_ < skip_) {
-        ++skipped_;
-        continue;
-      }
-      const auto published = feed.publish(headers[messages.header_number(i)], messages.body(i));
-      if (!published) {
-        if (console.stop_requested()) return kExitInterrupted;
-        console.end_progress();
-        return report(console, "publish", published.error());
-      }
-      unsettled_bytes_ += messages.body_size(i);
-    }
-    feed.show_progress(-1);
-    return settle(feed);
-  }
-
-  /// Checks for rejected messages and returns an exit code. After every kConfirmIntervalBytes, also
-  /// waits for all confirms and updates `confirmed_prefix_`.
-  int settle(PublishFeed& feed) {
-    if (unsettled_bytes_ < kConfirmIntervalBytes) return check_rejections(feed);
-    unsettled_bytes_ = 0;
-    if (!feed.wait_for_confirms()) return kExitTimeout;
-    const int code = check_rejections(feed);
-    if (code == kExitOk) confirmed_prefix_ = feed.counts().published;
-    return code;
-  }
-  static int check_rejections(const PublishFeed& feed) {
-    const PublishFeed::Counts counts = feed.counts();
-    return counts.rejected > 0 || counts.unroutable > 0 ? kExitRefused : kExitOk;
-  }
-
-  std::vector<client::PreparedHeader> prepare(const MessageBatch& messages) const {
-    std::vector<client::PreparedHeader> headers;
-    for (const std::string_view bytes : messages.distinct_headers()) {
-      v1::MessageHeader wire;
+  int publish(Console& console, const MessageBatch& block, QueueWriter& writer) {
+    const auto skipped = std::min<std::uint64_t>(block.count(), skip_ - skipped_);
+    skipped_ += skipped;
+    const std::int64_t now_ms = SystemClock().wall_ms();
+    std::vector<StoredMessage> messages;
+    for (auto i = static_cast<std::uint32_t>(skipped); i < block.count(); ++i) {
+      StoredMessage& message = messages.emplace_back();
+      message.body = block.body_run(i, 1);
       // Parsing cannot fail, because ExportParser has already validated these bytes.
-      (void)wire.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
-      client::MessageHeader header = client::from_wire(wire);
-      header.mandatory = false;
-      // Exported messages were already due, so do not delay them again.
-      header.properties.delay = {};
-      header.properties.deliver_at.reset();
-      if (!route_) {
-        header.exchange.clear();
-        header.routing_key = queue_;
-      }
-      headers.emplace_back(header);
+      (void)message.header.ParseFromString(std::string(block.header(i)));
+      const std::int64_t due_ms = message.header.properties().deliver_at_ms();
+      prepare_move(message.header, queue_, due_ms > now_ms ? due_ms : 0);
     }
-    return headers;
+    const std::vector<bool> is_stored = writer.write(std::move(messages));
+    stored_prefix_ += static_cast<std::uint64_t>(
+        std::find(is_stored.begin(), is_stored.end(), false) - is_stored.begin());
+    const QueueWriter::Counts& counts = writer.counts();
+    console.progress(fmt::format("{} imported", counted(counts.stored, "message")));
+    if (counts.unknown > 0) return console.stop_requested() ? kExitInterrupted : kExitTimeout;
+    return counts.failed() > 0 ? kExitRefused : kExitOk;
   }
 
   std::string queue_;
   bool route_ = false;
   std::uint64_t skip_ = 0;
   std::uint64_t skipped_ = 0;
-  std::uint64_t unsettled_bytes_ = 0;
-  // The number of messages published before the last successful wait for confirms. A retry of the
-  // import can --skip them.
-  std::uint64_t confirmed_prefix_ = 0;
+  std::uint64_t stored_prefix_ = 0;  // the messages before the first one that was not stored
   bool ended_ = false;
 };
 

@@ -11,7 +11,7 @@
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/input_file.h"
 #include "cli/terminal/table_output.h"
-#include "cli/terminal/time_text.h"
+#include "common/text/time_text.h"
 
 namespace segue::cli {
 

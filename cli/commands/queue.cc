@@ -388,34 +388,6 @@ class QueuePause final : public SessionCommand {
   std::string name_;
 };
 
-class Purge final : public SessionCommand {
- protected:
-  void declare_options(OptionTable& options) override {
-    options.positional(name_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
-    declare_json(options);
-  }
-
-  std::string queue() const override { return name_; }
-
-  int run_with(Console& console, client::Connection& connection) override {
-    check_queue_node(connection);
-    const auto messages = connection.admin().purge_queue(name_);
-    if (!messages) return report(console, fmt::format("purge queue '{}'", name_), messages.error());
-    if (json_) {
-      JsonWriter json;
-      json.begin_object().field("queue", name_).field("messages", *messages).end_object();
-      console.write(json.take() + "\n");
-      return kExitOk;
-    }
-    console.write(
-        fmt::format("{} purged from {}\n", counted(*messages, "message"), printable(name_)));
-    return kExitOk;
-  }
-
- private:
-  std::string name_;
-};
-
 }  // namespace
 
 std::vector<CommandEntry> queue_commands() {
@@ -446,11 +418,7 @@ std::vector<CommandEntry> queue_commands() {
        "  segue queue delete orders\n"
        "  segue queue delete old-1 old-2 --if-empty\n",
        make_command<QueueDelete>},
-      {"queue purge", "remove the ready messages of a queue",
-       "Messages that are delivered but unacknowledged are kept.\n\n"
-       "Example:\n"
-       "  segue queue purge orders\n",
-       make_command<Purge>},
+      purge_command(),
   };
 }
 

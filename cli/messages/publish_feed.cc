@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include "cli/terminal/table_output.h"
-#include "client/operator_calls.h"
 
 namespace segue::cli {
 
@@ -75,11 +74,6 @@ client::Status PublishFeed::publish(const client::PreparedHeader& header, std::s
 client::Status PublishFeed::publish(client::Message message) {
   return retry_while_full(
       [&] { return connection_.publisher().publish(message.header, message.body); });
-}
-
-client::Status PublishFeed::publish_serialized(std::string_view header, std::string_view body) {
-  return retry_while_full(
-      [&] { return client::publish_serialized(connection_.admin(), header, body); });
 }
 
 bool PublishFeed::wait_for_confirms() {

@@ -24,8 +24,6 @@ class PublishFeed {
   /// interrupts that wait.
   client::Status publish(const client::PreparedHeader& header, std::string_view body);
   client::Status publish(client::Message message);
-  /// `header` is a serialized MessageHeader.
-  client::Status publish_serialized(std::string_view header, std::string_view body);
 
   /// Waits until every message is confirmed or rejected. Returns false on Ctrl-C or after a minute
   /// without progress.

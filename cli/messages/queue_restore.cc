@@ -6,15 +6,15 @@
 #include <google/protobuf/wrappers.pb.h>
 
 #include <fstream>
-#include <map>
 
 #include "cli/connection/listings.h"
 #include "cli/connection/session.h"
-#include "cli/messages/publish_feed.h"
+#include "cli/messages/connection_session.h"
+#include "cli/messages/selection_notes.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
-#include "common/messages/message_ids.h"
+#include "common/messages/redrive.h"
 #include "common/rules/queue_arguments.h"
 #include "segue/v1/catalog.pb.h"
 
@@ -43,15 +43,13 @@ class ExtractedFile {
 /// Returns why the messages in the file would displace some that `queue` has, or an empty string.
 std::string displacement(const v1::QueueDescription& queue, const std::string& path) {
   if (queue.ready() + queue.unacked() == 0) return {};
-  std::map<std::string_view, v1::FieldValue> settings;
-  for (const v1::EffectiveSetting& one : queue.effective()) settings[one.name()] = one.value();
-  if (settings[kLastValue.name].bool_value())
+  if (setting_of(queue, kLastValue.name).bool_value())
     return "it is a last-value queue, whose current values the old ones would replace";
-  if (settings[kOverflow.name].string_value().starts_with("reject-publish")) return {};
+  if (setting_of(queue, kOverflow.name).string_value().starts_with("reject-publish")) return {};
   std::uint64_t messages = queue.ready();
   std::uint64_t bytes = queue.bytes();
   const auto exceeds = [&](const QueueArgument& limit, std::uint64_t amount) {
-    const v1::FieldValue& value = settings[limit.name];
+    const v1::FieldValue& value = setting_of(queue, limit.name);
     return value.has_int_value() && amount > static_cast<std::uint64_t>(value.int_value());
   };
   if (!exceeds(kMaxLength, UINT64_MAX) && !exceeds(kMaxLengthBytes, UINT64_MAX)) return {};
@@ -80,7 +78,7 @@ class QueueRestore {
     if (const int code = publish_messages(); code != kExitOk) return code;
     const int code = add_bindings();
     console_.write(fmt::format("restored {} ({} delayed) and {} into {} queue {}\n",
-                               counted(feed_.counts().confirmed, "message"), grouped(delayed_),
+                               counted(writer_.counts().stored, "message"), grouped(delayed_),
                                counted(bindings_, "binding"), existed_ ? "the existing" : "the new",
                                in_quotes(name())));
     if (damaged_ == 0) return code;
@@ -118,55 +116,37 @@ class QueueRestore {
   }
 
   int publish_messages() {
-    int code = kExitOk;
+    const QueueWriter::Counts& counts = writer_.counts();
     v1::BrowseOk page;
     google::protobuf::BytesValue bodies;
-    while (code == kExitOk && feed_.counts().rejected == 0 && file_.read(page)) {
-      code = file_.read(bodies) ? publish_page(page, bodies.value()) : unreadable();
-      feed_.show_progress(-1);
+    bool is_readable = true;
+    while (counts.failed() == 0 && !console_.stop_requested() && file_.read(page)) {
+      is_readable = file_.read(bodies);
+      if (!is_readable) break;
+      publish_page(page, SharedBytes::from(std::move(*bodies.mutable_value())));
+      console_.progress(fmt::format("{} restored", counted(counts.stored, "message")));
     }
-    const bool is_settled = feed_.wait_for_confirms();
     console_.end_progress();
-    const PublishFeed::Counts counts = feed_.counts();
-    if (code == kExitOk && counts.rejected + counts.unroutable > 0) {
-      code = fail(console_,
-                  "the queue has refused messages: " +
-                      (counts.rejected > 0 ? printable(counts.reason) : "it was deleted"),
-                  kExitRefused);
-    }
-    if (code == kExitOk && !file_.has_ended()) code = unreadable();
-    if (code == kExitOk && !is_settled)
-      code = console_.stop_requested() ? kExitInterrupted : kExitTimeout;
-    if (code == kExitOk) return code;
+    note_written(console_, counts, "restored");
+    if (counts.failed() == 0 && is_readable && file_.has_ended()) return kExitOk;
+    const int code = console_.stop_requested() ? kExitInterrupted
+                     : counts.unknown > 0      ? kExitTimeout
+                     : counts.failed() > 0     ? kExitRefused
+                                               : unreadable();
     console_.note(fmt::format(
         "segue: the restore is incomplete, and has added no bindings. It has added {}, which "
-        "repeating the command will duplicate{}",
-        counted(counts.confirmed - counts.unroutable, "message"),
-        counts.open() > 0 ? ", and possibly more" : ""));
+        "repeating the command will duplicate",
+        counted(counts.stored, "message")));
     return code;
   }
 
-  int publish_page(const v1::BrowseOk& page, std::string_view bodies) {
+  void publish_page(const v1::BrowseOk& page, const SharedBytes& bodies) {
     damaged_ += page.corrupt();
-    const v1::MessageBatch& batch = page.batch();
-    for (int i = 0; i < batch.sizes_size(); ++i) {
-      const auto number = batch.header_index().empty() ? 0 : batch.header_index(i);
-      v1::MessageHeader header = batch.headers(static_cast<int>(number));
-      header.set_direct_queue(name());
-      header.set_mandatory(false);
-      // The queue may still remember the id, and would confirm the message without storing it.
-      header.mutable_properties()->mutable_headers()->erase(std::string(kDeduplicationHeader));
-      // A delay counts from the message's first arrival.
-      header.mutable_properties()->set_delay_ms(0);
-      header.mutable_properties()->set_deliver_at_ms(page.due_ms().empty() ? 0 : page.due_ms(i));
-      const client::Status published =
-          feed_.publish_serialized(header.SerializeAsString(), bodies.substr(0, batch.sizes(i)));
-      if (console_.stop_requested()) return kExitInterrupted;
-      if (!published) return report(console_, "publish", published.error());
-      bodies.remove_prefix(batch.sizes(i));
-    }
     delayed_ += static_cast<std::uint64_t>(page.due_ms_size());
-    return kExitOk;
+    std::vector<StoredMessage> messages = messages_of(page.batch(), bodies);
+    for (int i = 0; StoredMessage & message : messages)
+      prepare_move(message.header, name(), page.due_ms().empty() ? 0 : page.due_ms(i++));
+    writer_.write(std::move(messages));
   }
 
   int add_bindings() {
@@ -198,7 +178,9 @@ class QueueRestore {
   client::Connection& connection_;
   const std::string path_;
   ExtractedFile file_;
-  PublishFeed feed_{console_, connection_};
+  ConnectionSession session_{console_, connection_};
+  // displacement() has checked that only restored messages can be dropped.
+  QueueWriter writer_{session_, {.may_displace = true}};
   v1::CatalogEntry objects_;  // the queue, and then its bindings
   bool existed_ = false;
   std::uint64_t delayed_ = 0;

@@ -13,7 +13,6 @@ namespace {
 constexpr std::uint64_t kExchangeField = 1;
 constexpr std::uint64_t kRoutingKeyField = 2;
 constexpr std::uint64_t kMessagePropertiesField = 4;
-constexpr std::uint64_t kRepublishedField = 6;
 constexpr std::uint64_t kHeadersField = 3;
 constexpr std::uint64_t kCorrelationIdField = 6;
 constexpr std::uint64_t kMessageIdField = 9;
@@ -74,6 +73,14 @@ std::string_view find_header_field(std::string_view header, std::uint64_t field)
 }
 
 void skip_bytes(std::uint64_t /*number*/, std::string_view /*bytes*/) {}
+
+bool has_flag(std::string_view header, std::uint64_t field) {
+  bool is_set = false;
+  for_each_field(header, skip_bytes, [&](std::uint64_t number, std::uint64_t value) {
+    if (number == field) is_set = value != 0;
+  });
+  return is_set;
+}
 
 }  // namespace
 
@@ -140,12 +147,13 @@ std::string header_text(std::string_view value) {
   return is_integer ? std::to_string(integer.int_value()) : std::string(value);
 }
 
+bool is_moved(std::string_view header) {
+  return has_flag(header, v1::MessageHeader::kIsMovedFieldNumber);
+}
+
 std::string_view find_deduplication_id(std::string_view header) {
-  bool republished = false;
-  for_each_field(header, skip_bytes, [&](std::uint64_t number, std::uint64_t value) {
-    if (number == kRepublishedField) republished = value != 0;
-  });
-  return republished ? std::string_view() : find_header(header, kDeduplicationHeader);
+  if (has_flag(header, v1::MessageHeader::kRepublishedFieldNumber)) return {};
+  return find_header(header, kDeduplicationHeader);
 }
 
 }  // namespace segue

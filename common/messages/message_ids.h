@@ -30,6 +30,9 @@ void each_header(std::string_view header,
 /// Returns true if an MQTT client has published the message with QoS 0.
 bool is_mqtt_qos0(std::string_view header);
 
+/// Returns MessageHeader.is_moved.
+bool is_moved(std::string_view header);
+
 /// Converts a value from find_header() to text. An integer becomes its decimal digits.
 std::string header_text(std::string_view value);
 

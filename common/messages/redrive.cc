@@ -71,17 +71,14 @@ const std::string* routing_key_in(const HeaderMap* death) {
   return keys.empty() || !keys[0].has_string_value() ? nullptr : &keys[0].string_value();
 }
 
-// Saves the original exchange and routing key from `death` in `headers`. Consumers may depend on
-// them, and republishing through the default exchange overwrites both.
-void keep_origin(const HeaderMap* death, HeaderMap& headers) {
+// Gives `header` the route in the x-death entry `death`. Returns false if it has none.
+bool restore_route(const HeaderMap* death, v1::MessageHeader& header) {
   const std::string* key = routing_key_in(death);
   const std::string* exchange = key == nullptr ? nullptr : text_in(*death, "exchange");
-  if (exchange == nullptr || exchange->empty()) return;
-  const auto keep = [&](const std::string& name, const std::string& value) {
-    if (!headers.contains(name)) headers[name].set_string_value(value);
-  };
-  keep("x-original-exchange", *exchange);
-  keep("x-original-routing-key", *key);
+  if (exchange == nullptr) return false;
+  header.set_exchange(*exchange);
+  header.set_routing_key(*key);
+  return true;
 }
 
 void strip_deaths(HeaderMap& headers) {
@@ -120,36 +117,67 @@ std::optional<LastDeath> last_death_of(const v1::Properties& properties) {
                    entry["error"].string_value()};
 }
 
+void prepare_move(v1::MessageHeader& header, const std::string& queue, std::int64_t due_ms) {
+  header.set_direct_queue(queue);
+  header.set_is_moved(true);
+  header.set_mandatory(false);
+  header.mutable_properties()->set_delay_ms(0);
+  header.mutable_properties()->set_deliver_at_ms(due_ms);
+}
+
 std::optional<v1::MessageHeader> redriven(const RedrivePlan& plan,
                                           const v1::MessageHeader& header) {
   const HeaderMap& original = header.properties().headers();
   v1::MessageHeader to = header;
-  to.set_mandatory(true);
-  to.clear_exchange();
-  // The message has already waited out its delivery delay, so do not delay it again.
-  to.mutable_properties()->clear_delay_ms();
-  to.mutable_properties()->clear_deliver_at_ms();
-  HeaderMap& headers = *to.mutable_properties()->mutable_headers();
   if (plan.to_exchange) {
+    prepare_move(to, "");
     to.set_exchange(*plan.to_exchange);
-    if (plan.routing_key) {
-      to.set_routing_key(*plan.routing_key);
-    } else if (const std::string* key = routing_key_in(first_death(original))) {
-      to.set_routing_key(*key);
-    }
-  } else if (plan.to_queue) {
-    to.set_routing_key(*plan.to_queue);
+    const std::string* key =
+        plan.routing_key ? &*plan.routing_key : routing_key_in(first_death(original));
+    if (key != nullptr) to.set_routing_key(*key);
   } else {
-    const std::string* queue = death_queue(original, plan.back_to_first);
+    const std::string* queue =
+        plan.to_queue ? &*plan.to_queue : death_queue(original, plan.back_to_first);
     if (queue == nullptr || queue->empty()) return std::nullopt;
-    to.set_routing_key(*queue);
-    if (!plan.keep_headers) keep_origin(death_in(original, *queue, nullptr), headers);
+    prepare_move(to, *queue);
+    if (restore_route(death_in(original, *queue, nullptr), to)) {
+      to.set_republished(true);  // its earlier rejections must not count against a retry limit
+    } else if (!plan.to_queue) {
+      to.clear_exchange();  // the dead-letter route means nothing in the original queue
+      to.set_routing_key(*queue);
+    }
   }
-  if (!plan.keep_headers) strip_deaths(headers);
-  // Remove the deduplication id. A destination queue that had already seen the id would confirm the
-  // message but discard it as a duplicate.
-  headers.erase("x-deduplication-id");
+  if (!plan.keep_headers && !original.empty())
+    strip_deaths(*to.mutable_properties()->mutable_headers());
   return to;
+}
+
+void use_default_exchange(v1::MessageHeader& header) {
+  HeaderMap& headers = *header.mutable_properties()->mutable_headers();
+  if (!header.exchange().empty() && !headers.contains("x-original-exchange")) {
+    headers["x-original-exchange"].set_string_value(header.exchange());
+    headers["x-original-routing-key"].set_string_value(header.routing_key());
+  }
+  header.clear_exchange();
+  header.clear_extra_routing_keys();
+  header.set_routing_key(header.direct_queue());
+}
+
+bool erase_death_routes(
+    v1::MessageHeader& header,
+    const std::function<bool(const std::string&, const std::string&)>& is_forbidden) {
+  if (array_in(header.properties().headers(), "x-death").empty()) return false;
+  v1::FieldValue& deaths = header.mutable_properties()->mutable_headers()->at("x-death");
+  bool has_erased = false;
+  for (v1::FieldValue& entry : *deaths.mutable_array_value()->mutable_values()) {
+    v1::MessageHeader route;
+    if (restore_route(&entry.table_value().fields(), route) &&
+        is_forbidden(route.exchange(), route.routing_key())) {
+      entry.mutable_table_value()->mutable_fields()->erase("routing-keys");
+      has_erased = true;
+    }
+  }
+  return has_erased;
 }
 
 }  // namespace segue

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -24,13 +25,24 @@ struct RedrivePlan {
   bool keep_headers = false;
 };
 
-/// Returns the header for republishing a message. Sets the mandatory flag and removes the delay and
-/// x-deduplication-id.
-///
-/// If `plan` has no destination, the message goes back to the queue that dead-lettered it. Returns
-/// nullopt if that queue is unknown. Unless `keep_headers` is set, such a message's original route
-/// is saved in x-original-exchange and x-original-routing-key.
+/// Prepares a stored message's header for publishing it again with its route. The message goes only
+/// to `queue`, unless that is empty. It is not deduplicated, and is delayed only until `due_ms`.
+void prepare_move(v1::MessageHeader& header, const std::string& queue, std::int64_t due_ms = 0);
+
+/// Returns the header with which a message is moved according to `plan`. A dead letter that returns
+/// to one of its earlier queues gets the route that x-death records for that queue. Returns nullopt
+/// if `plan` has no destination, and the message names no queue that dead-lettered it.
 std::optional<v1::MessageHeader> redriven(const RedrivePlan& plan, const v1::MessageHeader& header);
+
+/// Gives a header from prepare_move() the default exchange. Saves an earlier exchange and its key
+/// in x-original-exchange and x-original-routing-key.
+void use_default_exchange(v1::MessageHeader& header);
+
+/// Removes the routing keys from each x-death entry whose route `is_forbidden(exchange, key)`.
+/// Returns true if it removed any.
+bool erase_death_routes(
+    v1::MessageHeader& header,
+    const std::function<bool(const std::string&, const std::string&)>& is_forbidden);
 
 /// The latest dead-lettering of a message, according to its header x-death.
 struct LastDeath {

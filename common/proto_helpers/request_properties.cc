@@ -42,6 +42,11 @@ bool only_restores(const v1::OverridePlacement& change) {
   return !change.has_force_leader() && change.discard().empty();
 }
 
+// A repeated removal would report its messages as missing.
+Resend resend_of_take(const v1::TakeMessages& take) {
+  return resend_if(take.action() == v1::TakeMessages::ACTION_RESERVE);
+}
+
 Audit audit_of_declare(const v1::QueueDeclare& declare) {
   if (declare.has_paused())
     return audited_change(declare.paused() ? "paused queue" : "resumed queue");
@@ -85,6 +90,14 @@ std::optional<RequestProperties> properties_of(const v1::Request& request) {
     case Request::kGet:
     case Request::kRemoveMessage:
       return Row{kUnsafe, kAuditedRead, kQueue};
+    case Request::kTakeMessages: {
+      const v1::TakeMessages& take = request.take_messages();
+      const bool starts_purge =
+          take.action() == v1::TakeMessages::ACTION_PURGE && !take.continues();
+      return Row{resend_of_take(take),
+                 starts_purge ? audited_change("purged selected messages of queue") : kAuditedRead,
+                 kQueue};
+    }
     case Request::kBrowse:
       return Row{kSafe, kAuditedRead, kQueue};
     case Request::kTrace:  // a trace that was started twice ends by itself
@@ -162,6 +175,7 @@ std::optional<RequestProperties> properties_of(const v1::Request& request) {
     case Request::kListConsumers:
     case Request::kListPublishers:
     case Request::kExplainRoute:
+    case Request::kCheckPublish:
       return Row{kSafe, kNotAudited, kVhost};
     case Request::kListVhosts:
     case Request::kListSessions:
@@ -185,9 +199,10 @@ std::optional<Resend> resend_of(const v1::QueueRequest& request) {
       return resend_if(is_backup_query(request.backup()));
     case Request::kOverridePlacement:
       return resend_if(only_restores(request.override_placement()));
+    case Request::kTakeMessages:
+      return resend_of_take(request.take_messages());
     case Request::kPurge:
     case Request::kCancelDelayed:
-    case Request::kRemoveMessage:
     case Request::kChangePosition:
       return Resend::kUnsafe;
     case Request::kStatus:

@@ -469,7 +469,7 @@ LaneMessages::Next LaneMessages::next_requeued(NumberRange range, std::uint32_t 
   auto run = window_.find_in_memory(range);
   if (!run) return {Wait::kDisk, {}};
   run->count = std::min(run->count, max_count);
-  return check_expiry(*std::move(run), now_ms);
+  return check_deliverable(*std::move(run), now_ms);
 }
 
 LaneMessages::Next LaneMessages::next_undelivered(std::uint32_t max_count, std::int64_t now_ms) {
@@ -496,14 +496,14 @@ LaneMessages::Next LaneMessages::next_undelivered(std::uint32_t max_count, std::
   // message.
   cursor_ = run->first;
   run->count = std::min(run->count, max_count);
-  if (durable() && run->last() > redeliveries_.watermark()) {
-    if (run->first > redeliveries_.watermark()) return {Wait::kWatermark, {}};
-    run->count = static_cast<std::uint32_t>(redeliveries_.watermark().value - run->first.value + 1);
-  }
-  return check_expiry(*std::move(run), now_ms);
+  return check_deliverable(*std::move(run), now_ms);
 }
 
-LaneMessages::Next LaneMessages::check_expiry(MessageRun run, std::int64_t now_ms) const {
+LaneMessages::Next LaneMessages::check_deliverable(MessageRun run, std::int64_t now_ms) const {
+  if (durable() && run.last() > redeliveries_.watermark()) {
+    if (run.first > redeliveries_.watermark()) return {Wait::kWatermark, {}};
+    run.count = static_cast<std::uint32_t>(redeliveries_.watermark().value - run.first.value + 1);
+  }
   const bool expired = expiry_.trim_at_boundary(run, now_ms);
   return {expired ? Wait::kExpired : Wait::kNothing, std::move(run)};
 }
@@ -792,6 +792,24 @@ std::vector<NumberRange> LaneMessages::withdraw(const std::vector<NumberRange>& 
   return taken;
 }
 
+std::vector<RetrySchedule::Part> LaneMessages::withdraw_any(NumberRange range,
+                                                            const storage::MessageStore& disk) {
+  const std::vector<NumberRange> ready = withdraw(find_waiting(range, disk));
+  std::vector<RetrySchedule::Part> taken = sets_->backoff.within(range);
+  for (const RetrySchedule::Part& part : taken) {
+    sets_.edit().backoff.erase(part.sequences);
+    sets_.edit().removing.add(part.sequences);
+  }
+  for (const NumberRange& sequences : ready) taken.push_back({sequences, 0});
+  for (const RetrySchedule::Part& part : taken) end_unkeyed(part.sequences);
+  return taken;
+}
+
+void LaneMessages::postpone_withdrawn(NumberRange range, std::int64_t until_ms) {
+  sets_.edit().removing.remove(range);
+  schedule_retry(range, until_ms);
+}
+
 bool LaneMessages::take_replaced(Sequence sequence) {
   const NumberRange one{sequence.value, sequence.value};
   if (!withdraw({one}).empty()) return true;
@@ -819,10 +837,6 @@ std::optional<NumberRange> LaneMessages::first_present(NumberRange range,
   const auto in_memory = window_.messages().first_run(Sequence{range.first}, Sequence{range.last});
   if (!in_memory || (on_disk && on_disk->first <= in_memory->first.value)) return on_disk;
   return NumberRange{in_memory->first.value, in_memory->last().value};
-}
-
-bool LaneMessages::is_ready(Sequence sequence, const storage::MessageStore& disk) const {
-  return !find_waiting({sequence.value, sequence.value}, disk).empty() && !is_delivered(sequence);
 }
 
 bool LaneMessages::is_delivered(Sequence sequence) const {

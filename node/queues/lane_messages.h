@@ -210,8 +210,10 @@ class LaneMessages {
   /// Returns the first such messages that the cursor has passed, kDisk, or else kEmpty. Their
   /// backoff may have ended since.
   Next next_unkeyed(std::uint32_t max_count);
+  void add_unkeyed(NumberRange range) { sets_.edit().unkeyed.add(range); }
   void end_unkeyed(NumberRange range) { sets_.edit().unkeyed.remove(range); }
   bool is_in_backoff(Sequence sequence) const;
+  const RetrySchedule& backoffs() const { return sets_->backoff; }
   const RangeSet& requeued() const { return sets_->requeued; }
   /// Returns consecutive requeued or skipped messages starting at `sequence`, or kEmpty if that
   /// message is no longer ready.
@@ -269,6 +271,12 @@ class LaneMessages {
   /// Withdraws messages from delivery and returns their ranges. `found` must list only unsettled
   /// messages. Those that are not ready, such as unacknowledged ones, are skipped.
   std::vector<NumberRange> withdraw(const std::vector<NumberRange>& found);
+  /// Withdraws the messages in `range` that are ready or in retry backoff. Returns them with the
+  /// ends of their backoffs, which are 0 for the ready ones.
+  std::vector<RetrySchedule::Part> withdraw_any(NumberRange range,
+                                                const storage::MessageStore& disk);
+  /// Puts messages from withdraw_any() into a retry backoff instead of settling them.
+  void postpone_withdrawn(NumberRange range, std::int64_t until_ms);
   /// Takes an unsettled message that a newer one replaces. Returns false if a consumer has it. It
   /// is then in replaced() until end_replaced().
   bool take_replaced(Sequence sequence);
@@ -281,8 +289,6 @@ class LaneMessages {
   /// Marks delayed messages as no longer waiting, because they are due or were cancelled. Call only
   /// on the sub-queue that holds delayed messages.
   void take_delayed(const std::vector<NumberRange>& ranges);
-  /// Returns true if the message is in the lane, and could be delivered now.
-  bool is_ready(Sequence sequence, const storage::MessageStore& disk) const;
   /// Returns true if the message has been delivered, and has not returned. Requires that it has not
   /// been removed.
   bool is_delivered(Sequence sequence) const;
@@ -363,7 +369,8 @@ class LaneMessages {
   std::optional<NumberRange> first_unkeyed() const;
   Next next_requeued(NumberRange range, std::uint32_t max_count, std::int64_t now_ms) const;
   Next next_undelivered(std::uint32_t max_count, std::int64_t now_ms);
-  Next check_expiry(MessageRun run, std::int64_t now_ms) const;
+  /// Shortens `run` to the messages that the watermark and their expiry treat alike.
+  Next check_deliverable(MessageRun run, std::int64_t now_ms) const;
   /// Returns the next consecutive undelivered messages that are in memory, up to sequence number
   /// `through`. Moves `cursor_` past messages that cannot be delivered, such as dead letters.
   std::optional<MessageRun> first_undelivered(Sequence through);

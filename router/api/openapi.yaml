@@ -519,6 +519,7 @@ paths:
         - {$ref: "#/components/parameters/reason"}
         - {$ref: "#/components/parameters/error"}
         - {$ref: "#/components/parameters/search"}
+        - {$ref: "#/components/parameters/message_filter"}
       responses:
         "200": {$ref: "#/components/responses/Browsed"}
         default: {$ref: "#/components/responses/Error"}
@@ -529,12 +530,25 @@ paths:
     post:
       summary: Return dead letters to their queues
       description: >-
-        Each message is acknowledged after its copy is confirmed. A call ends after a few seconds, so repeat it while
-        `moved` and `remaining` are above 0. Requires permission to read this queue and to publish to the target. With
-        `id`, returns 404 if the message has left the queue.
+        Each message is removed after its copy is confirmed. A call ends after a few seconds, so repeat it with `after`
+        while `more` is true. Requires permission to read this queue and to publish to the target. With `id`, returns
+        404 if the message has left the queue or a consumer holds it.
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Redrive"}}}}
       responses:
         "200": {$ref: "#/components/responses/Redriven"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/remove:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    post:
+      summary: Delete the messages that match a filter
+      description: >-
+        Requires read permission, and either `filter` or `id`. A filter also selects delayed messages. A call ends after
+        a few seconds, so repeat it with `after` while `more` is true.
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Selection"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Removed"}
         default: {$ref: "#/components/responses/Error"}
   /queues/{vhost}/{queue}/segments:
     parameters:
@@ -1471,6 +1485,11 @@ components:
       description: >-
         Returns only the messages whose body, routing key, message id, correlation id or headers contain this text.
         Case matters.
+    message_filter:
+      name: filter
+      in: query
+      schema: {type: array, items: {type: string}}
+      description: Returns only the messages that match each expression, in the syntax of `segue browse --filter`.
     seconds:
       name: seconds
       in: query
@@ -1531,6 +1550,7 @@ components:
     Messages: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Messages"}}}}
     Browsed: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Browsed"}}}}
     Redriven: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Redriven"}}}}
+    Removed: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Removed"}}}}
     Segments: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Segments"}}}}
     Exchange: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Exchange"}}}}
     Published:
@@ -2090,21 +2110,42 @@ components:
         items: {type: array, items: {$ref: "#/components/schemas/Message"}}
         next: {type: string}
         more: {type: boolean}
-    Redrive:
+    Selection:
       type: object
       properties:
+        filter: {type: array, items: {type: string}, description: "Expressions as for `segue browse --filter`."}
+        id: {type: string, description: "The `id` of a browsed message. Selects only that message."}
         count: {type: integer, description: "The default and the maximum are 10,000."}
-        to_queue: {type: string, description: "Defaults to the queue that dead-lettered each message."}
-        id: {type: string, description: "The `id` of a browsed message. Moves only that message."}
+        after: {type: string, description: "The member `next` of the previous response."}
+        dry_run: {type: boolean, description: "Only counts the messages."}
+    Redrive:
+      allOf:
+        - {$ref: "#/components/schemas/Selection"}
+        - properties:
+            to_queue: {type: string, description: "Defaults to the queue that dead-lettered each message."}
     Redriven:
-      description: A redrive with `id` returns only moved and queue.
+      description: A redrive with `id` returns only moved, rerouted and queue.
       type: object
       properties:
         moved: {type: integer}
+        rerouted: {type: integer, description: "Moved messages that got the default exchange instead of their route."}
         queue: {type: string, description: "The queue that received the message with `id`."}
-        skipped: {type: integer, description: "Messages that stay in the queue."}
-        skipped_reason: {type: string, description: "The reason for the first of them."}
-        remaining: {type: integer, description: "Ready messages that were not examined."}
+        skipped: {type: integer, description: "Messages that could not be moved, and stay in the queue."}
+        unknown: {type: integer, description: "Messages that may be in both queues. A repeat can duplicate them."}
+        skipped_reason: {type: string, description: "Why a message was skipped, or has an unknown outcome."}
+        held: {type: integer, description: "Matches that a consumer or another redrive holds."}
+        remaining: {type: integer, description: "Ready messages in the queue, apart from the skipped ones."}
+        next: {type: string}
+        more: {type: boolean}
+    Removed:
+      type: object
+      properties:
+        removed: {type: integer}
+        delayed: {type: integer, description: "How many of the removed messages were not yet due."}
+        held: {type: integer, description: "Matches that a consumer or a redrive holds."}
+        unknown: {type: integer, description: "Matches that may or may not have been removed."}
+        next: {type: string}
+        more: {type: boolean}
     Publish:
       type: object
       required: [routing_key, payload]

@@ -23,6 +23,7 @@ std::optional<Call::Parameters> match_path(std::string_view path, const Url& url
 
 Routes all_routes() {
   Routes routes = message_routes();
+  for (const Route& route : selection_routes()) routes.push_back(route);
   for (Route& route : routes) route.has_messages = true;
   for (const Routes& group :
        {queue_routes(), exchange_routes(), policy_routes(), vhost_routes(), user_routes(),

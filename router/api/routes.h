@@ -24,6 +24,7 @@ RouteMatch find_route(std::string_view method, const Url& url);
 
 Routes queue_routes();
 Routes message_routes();
+Routes selection_routes();
 Routes exchange_routes();
 Routes policy_routes();
 Routes vhost_routes();

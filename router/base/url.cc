@@ -48,6 +48,7 @@ Result<Url> parse_url(std::string_view target) {
     const auto value = percent_decode(part.substr(std::min(equals + 1, part.size())), true);
     if (!name || !value) return invalid;
     url.query[*name] = *value;
+    if (*name == "filter") url.filters.push_back(*value);
   }
   return url;
 }

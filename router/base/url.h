@@ -13,7 +13,10 @@ namespace segue::router {
 /// A request target, split and then percent-decoded, so that %2F stays inside its segment.
 struct Url {
   std::vector<std::string> segments;
+  /// Has the last value of a repeated parameter.
   std::map<std::string, std::string, std::less<>> query;
+  /// All values of the parameter `filter`, which may be repeated.
+  std::vector<std::string> filters;
 };
 
 /// Returns nullopt if an escape is malformed, or the result is not UTF-8. `in_query` makes '+' a

@@ -9,6 +9,7 @@
 
 #include "common/catalog/catalog_state.h"
 #include "common/catalog/user_tags.h"
+#include "common/messages/redrive.h"
 #include "common/names/mqtt_names.h"
 #include "common/names/rabbitmq_names.h"
 #include "common/names/reply_queue.h"
@@ -292,21 +293,27 @@ Status check_route(const CatalogState& catalog, const Principal& principal,
   const Rights user(catalog.users(), principal, &budget);
   PermissionCheck rights(user, vhost);
   const std::string& exchange = header.exchange();
-  const auto check_key = [&](const std::string& key) {
-    if (!exchange.empty()) return check_topic(catalog, user, vhost, Right::kWrite, exchange, key);
+  const auto check_queue = [&](const std::string& key) {
     // Knowing a reply queue's random name normally permits publishing to it. Monitoring users can
     // list all names, so they need the ordinary permission.
     const bool is_reply = targets_reply_queue(catalog, vhost, key) && user.has_any_pattern(vhost) &&
                           !user.has_role(kMonitoringTag);
-    return is_reply ? Status() : rights.publish(exchange, key).status();
+    return is_reply ? Status() : rights.publish("", key).status();
+  };
+  const auto check_key = [&](const std::string& key) {
+    return exchange.empty() ? check_queue(key)
+                            : check_topic(catalog, user, vhost, Right::kWrite, exchange, key);
   };
   SEGUE_RETURN_IF_ERROR(check_unexpired(principal));
-  if (!header.direct_queue().empty()) {
-    if (user.may_use_internal(header.direct_queue())) return {};
+  if (const std::string& queue = header.direct_queue(); !queue.empty()) {
+    if (user.may_use_internal(queue)) return {};
+    if (user.has_role(kAdministratorTag)) return rights.publish("", queue).status();
+    const v1::ExchangeDefinition* const entry = catalog.find_exchange(vhost, exchange);
+    const bool is_public = exchange.empty() || (entry != nullptr && !entry->internal());
     // Drop the cause, because RabbitMQ has no wording for this refusal.
-    if (const Status allowed = rights.administrator("enqueuing with a preserved route"); !allowed)
-      return refused(allowed.message());
-    return rights.publish("", header.direct_queue()).status();
+    if (!header.is_moved() || !is_public || is_internal_queue(queue))
+      return refused(rights.administrator("enqueuing with a preserved route").message());
+    SEGUE_RETURN_IF_ERROR(check_queue(queue));
   }
   if (!exchange.empty()) SEGUE_RETURN_IF_ERROR(rights.exchange(Right::kWrite, exchange).status());
   SEGUE_RETURN_IF_ERROR(check_key(header.routing_key()));
@@ -390,6 +397,17 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog,
   return refusal;
 }
 
+v1::CheckPublishOk check_publish(const CatalogState& catalog, const Principal& principal,
+                                 const std::string& vhost, const v1::MessageHeader& header,
+                                 RoutingBudget& budget) {
+  v1::CheckPublishOk result;
+  if (const auto refusal = publish_refusal(catalog, principal, vhost, header, budget))
+    result.set_refusal(refusal->status.message());
+  const Rights user(catalog.users(), principal);
+  result.set_keeps_any_route(user.is_anonymous() || user.has_role(kAdministratorTag));
+  return result;
+}
+
 bool remove_untrusted_history(const Users& users, const Principal& principal,
                               const std::string& vhost, v1::MessageHeader& header,
                               RoutingBudget& budget) {
@@ -403,7 +421,11 @@ bool remove_untrusted_history(const Users& users, const Principal& principal,
     const bool untrusted = name == "x-death" || name == kDeliveryCountHeader ||
                            ((name == "x-first-death-queue" || name == "x-last-death-queue") &&
                             !user.may(vhost, Right::kWrite, field->second.string_value()));
-    if (untrusted && may_write_to_every_queue(user, vhost)) return false;
+    if (untrusted && may_write_to_every_queue(user, vhost)) {
+      return erase_death_routes(header, [&](const std::string& exchange, const std::string& key) {
+        return !user.may_use_topic(vhost, Right::kWrite, exchange, key);
+      });
+    }
     field = untrusted ? fields.erase(field) : std::next(field);
   }
   return fields.size() < before;
@@ -506,6 +528,8 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
       return rights.queue(Right::kRead, request.cancel_delayed().queue()).status();
     case v1::Request::kRemoveMessage:
       return rights.queue(Right::kRead, request.remove_message().queue()).status();
+    case v1::Request::kTakeMessages:
+      return rights.queue(Right::kRead, request.take_messages().queue()).status();
     case v1::Request::kChangePosition:
       return rights.queue(Right::kRead, request.change_position().queue()).status();
     case v1::Request::kTrace:
@@ -573,6 +597,8 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
     case v1::Request::kListSessions:
     case v1::Request::kCloseSession:
     case v1::Request::kListConsumers:
+    // This reveals no more than a publish would.
+    case v1::Request::kCheckPublish:
     // Health checks need the cluster's status, which names no user's objects.
     case v1::Request::kClusterStatus:
     case v1::Request::OPERATION_NOT_SET:

@@ -36,7 +36,11 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
                                              const std::string& vhost,
                                              const v1::MessageHeader& header,
                                              RoutingBudget& budget);
-/// Removes the dead-letter headers that could make `segue move` send the message to a queue to
+/// Answers v1::Request.check_publish.
+v1::CheckPublishOk check_publish(const CatalogState& catalog, const Principal& user,
+                                 const std::string& vhost, const v1::MessageHeader& header,
+                                 RoutingBudget& budget);
+/// Removes the dead-letter headers that could make a redrive give the message a queue or a topic to
 /// which its publisher may not write, and a delivery count that such a publisher has set. Returns
 /// true if it removed any.
 bool remove_untrusted_history(const Users& users, const Principal& user, const std::string& vhost,

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <set>
 #include <utility>
 #include <vector>
@@ -101,7 +102,8 @@ v1::QueueReply combine(std::vector<v1::QueueReply>& replies,
 
 /// Makes a partition's positions those of the queue, and lets the cursor continue with the next
 /// one.
-void translate_page(std::uint64_t member, bool is_last, v1::QueueReply& reply) {
+void translate_page(std::uint64_t member, std::uint64_t id, std::optional<std::uint64_t> next_id,
+                    v1::QueueReply& reply) {
   if (member > 0 && is_not_found(reply.error())) reply.clear_error();
   const std::uint64_t prefix = member << kPartitionShift;
   v1::BrowseOk& page = *reply.mutable_browse();
@@ -109,9 +111,10 @@ void translate_page(std::uint64_t member, bool is_last, v1::QueueReply& reply) {
     positions.set_first(prefix | positions.first());
     positions.set_last(prefix | positions.last());
   }
-  const bool advances = !page.more() && !is_last && !reply.has_delivery();
+  const bool advances = !page.more() && next_id && !reply.has_delivery();
   page.set_through(advances ? (member + 1) << kPartitionShift : prefix | page.through());
-  page.set_more(page.more() || !is_last);
+  page.set_partition(advances ? *next_id : id);
+  page.set_more(page.more() || next_id);
 }
 
 /// Returns `request` for the partition at index `member` of members_of(). A request to cancel
@@ -147,15 +150,26 @@ void send_to_partitions(NodeRequests& requests, ShardRoutes& routes,
     return callback(reply, {});
   }
   if (request.has_browse()) {
-    const std::uint64_t member =
-        std::min<std::uint64_t>(request.browse().after() >> kPartitionShift, members.size() - 1);
+    const v1::Browse& browse = request.browse();
+    std::uint64_t member = browse.after() >> kPartitionShift;
+    if (browse.partition() != 0) {
+      const auto found =
+          std::ranges::lower_bound(members, browse.partition(), {}, &v1::Partition::id);
+      member = static_cast<std::uint64_t>(found - members.begin());
+    }
+    member = std::min<std::uint64_t>(member, members.size() - 1);
+    const std::uint64_t id = members[member].id();
+    std::optional<std::uint64_t> next_id;
+    if (member + 1 < members.size()) next_id = members[member + 1].id();
+    // If the cursor's partition has been drained and deleted, start at the beginning of the next.
+    const bool is_deleted = browse.partition() != 0 && browse.partition() < id;
     v1::QueueRequest part = request;
-    part.set_queue_id(members[member].id());
-    part.mutable_browse()->set_after(request.browse().after() & kPositionMask);
+    part.set_queue_id(id);
+    part.mutable_browse()->set_after(is_deleted ? 0 : browse.after() & kPositionMask);
     requests.send(route_of(members[member]), std::move(part), required_index, options,
-                  [member, is_last = member + 1 == members.size(), done = std::move(callback)](
-                      v1::QueueReply& reply, SharedBytes bodies) {
-                    translate_page(member, is_last, reply);
+                  [member, id, next_id, done = std::move(callback)](v1::QueueReply& reply,
+                                                                    SharedBytes bodies) {
+                    translate_page(member, id, next_id, reply);
                     done(reply, std::move(bodies));
                   });
     return;

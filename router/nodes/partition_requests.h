@@ -8,7 +8,8 @@ namespace segue::router {
 /// combines the replies into one. Acts like NodeRequests::send() otherwise.
 ///
 /// A status succeeds if any of them answers, and is `available` if all do. The positions of a
-/// browse have the partition in their 7 highest bits, and are valid until the next resize.
+/// browse have the partition in their 7 highest bits, and are valid until the next resize. See
+/// v1::Browse.partition.
 void send_to_partitions(NodeRequests& requests, ShardRoutes& routes,
                         const v1::QueueDefinition& queue, const v1::QueueRequest& request,
                         CatalogIndex required_index, NodeRequests::Options options,

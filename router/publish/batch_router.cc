@@ -59,12 +59,13 @@ std::shared_ptr<const Route> part_of(const Route& route, bool delayed) {
   return part;
 }
 
-/// Starts a new dead-letter history, unless an administrator enqueues a moved message. Returns true
-/// if that changed the header.
+/// Starts a new dead-letter history, unless the message is enqueued with its route. Returns true if
+/// that changed the header.
 bool start_history(v1::MessageHeader& header) {
   const auto& fields = header.properties().headers();
   const bool republished =
-      !fields.empty() && fields.contains("x-death") && header.direct_queue().empty();
+      !fields.empty() && fields.contains("x-death") &&
+      (header.direct_queue().empty() || (header.is_moved() && header.republished()));
   if (!republished && !header.republished() && header.died_in().empty()) return false;
   header.set_republished(republished);
   header.clear_died_in();
@@ -240,7 +241,7 @@ Step BatchRouter::route_header(IncomingBatch& incoming, HeaderRoute& header) {
                                incoming.walk, context_.budget, header.route);
   }
   if (step == Step::kRetryLater) return step;
-  if (parsed_header_.properties().mqtt().repeats_since() != 0)
+  if (parsed_header_.properties().mqtt().repeats_since() != 0 && !parsed_header_.is_moved())
     header.route = repeat_route(*header.route);
   if (auto refusal = refusal_of(incoming, header)) header.route = std::move(refusal);
   changed |= apply_delay(incoming, header);

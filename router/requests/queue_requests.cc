@@ -107,24 +107,6 @@ void QueueRequests::add_diagnosis(const RequestContext& context, v1::Reply statu
       });
 }
 
-void QueueRequests::remove_message(const RequestContext& context,
-                                   const v1::RemoveMessage& request) {
-  const auto queue = lookup_.usable(context, request.queue());
-  if (!queue) return context.fail(queue.status(), request.queue());
-  const v1::QueueDefinition* const part =
-      lookup_.catalog().state().find_queue(queue_of_lane(QueueId(request.lane())));
-  if (part == nullptr || (part != *queue && part->partition_of() != (*queue)->id()))
-    return context.fail(Code::kNotFound, request.queue(), "the message has left the queue");
-  v1::QueueRequest query;
-  query.set_queue_id(part->id());
-  *query.mutable_remove_message() = request;
-  nodes_.send(routes_.of(*part), std::move(query), {}, {.wait_for_node = true},
-              [context](v1::QueueReply& answer, const SharedBytes&) {
-                if (answer.has_error()) return context.fail(answer.error());
-                context.done();
-              });
-}
-
 void QueueRequests::browse(const RequestContext& context, const v1::Browse& request) {
   const auto queue = lookup_.usable(context, request.queue());
   if (!queue) return context.fail(queue.status(), request.queue());

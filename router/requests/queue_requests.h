@@ -13,13 +13,12 @@ namespace segue::router {
 class QueueRequests {
  public:
   QueueRequests(const QueueLookup& lookup, NodeRequests& nodes, DeliveryPath& deliveries,
-                ShardRoutes& routes, RouterPeers& peers)
-      : lookup_(lookup), nodes_(nodes), deliveries_(deliveries), routes_(routes), peers_(peers) {}
+                RouterPeers& peers)
+      : lookup_(lookup), nodes_(nodes), deliveries_(deliveries), peers_(peers) {}
 
   void purge(const RequestContext& context, const v1::QueuePurge& request);
   void status(const RequestContext& context, const Session& session,
               const v1::QueueStatus& request);
-  void remove_message(const RequestContext& context, const v1::RemoveMessage& request);
   void browse(const RequestContext& context, const v1::Browse& request);
   void cancel_delayed(const RequestContext& context, const v1::CancelDelayed& request);
   void change_position(const RequestContext& context, const v1::ChangePosition& request);
@@ -44,7 +43,6 @@ class QueueRequests {
   const QueueLookup& lookup_;
   NodeRequests& nodes_;
   DeliveryPath& deliveries_;
-  ShardRoutes& routes_;
   RouterPeers& peers_;
 };
 

@@ -169,7 +169,15 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
     case v1::Request::kTrace:
       return handlers_.traces.collect(context, request.trace());
     case v1::Request::kRemoveMessage:
-      return handlers_.queues.remove_message(context, request.remove_message());
+      return handlers_.takes.remove_one(context, request.remove_message());
+    case v1::Request::kTakeMessages:
+      return handlers_.takes.take(context, request.take_messages());
+    case v1::Request::kCheckPublish: {
+      v1::Reply reply;
+      *reply.mutable_check_publish_ok() = check_publish(
+          catalog_.state(), session.principal(), context.vhost(), request.check_publish(), budget_);
+      return context.reply(std::move(reply));
+    }
     case v1::Request::kChangePosition:
       return handlers_.queues.change_position(context, request.change_position());
     case v1::Request::OPERATION_NOT_SET:

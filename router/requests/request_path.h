@@ -15,6 +15,7 @@
 #include "router/requests/queue_requests.h"
 #include "router/requests/reply_queues.h"
 #include "router/requests/session_requests.h"
+#include "router/requests/take_requests.h"
 #include "router/requests/topology_requests.h"
 #include "router/session/session_table.h"
 
@@ -27,6 +28,7 @@ class RequestPath {
   struct Handlers {
     TopologyRequests& topology;
     QueueRequests& queues;
+    TakeRequests& takes;
     GetRequests& gets;
     DeliveryPath& delivery;
     ListRequests& lists;

@@ -10,7 +10,6 @@
 #include <string>
 #include <vector>
 
-#include "tests/fakes/eventually.h"
 #include "tests/fakes/test_cluster.h"
 
 namespace segue::client {
@@ -71,7 +70,7 @@ class Export : public ::testing::Test {
       ASSERT_TRUE(delivery) << i;
       ASSERT_EQ(delivery->body(), message(i).body) << i;
       ASSERT_EQ(delivery->properties(), message(i).header.properties) << i;
-      ASSERT_EQ(delivery->routing_key(), queue) << i;
+      ASSERT_EQ(delivery->routing_key(), "q") << i;
       ASSERT_EQ(delivery->redelivered(), redelivered) << i;
       delivery->ack();
     }
@@ -174,10 +173,7 @@ TEST_F(Export, RemovesNothingThatCouldNotBeWritten) {
     Process shell("/bin/sh", {"-c", std::string(SEGUE_BIN_DIR) + "/segue export q --remove -r " +
                                         cluster_->endpoint("r1") + output});
     EXPECT_EQ(shell.wait(kLong), 74) << output << shell.stderr_text();
-    // The command can exit before the node has requeued its unsettled deliveries.
-    const auto status = [&] { return connection_->admin().queue_status("q").value(); };
-    EXPECT_TRUE(eventually([&] { return status().unacked == 0; })) << output;
-    EXPECT_EQ(status().ready, 2'000u) << output;
+    EXPECT_EQ(connection_->admin().queue_status("q").value().ready, 2'000u) << output;
   }
 }
 

@@ -166,8 +166,8 @@ TEST_F(Move, Line32NothingIsLostWhenTheToolIsKilled) {
     tool.kill_now();
   }
   ASSERT_LT(admin().queue_status("target").value().ready, std::uint64_t{kMessages});
-  // The tool's unacked messages are requeued when its session expires.
-  wait_for("source", [](const v1::QueueDescription& status) { return status.unacked() == 0; });
+  // The tool's reserved messages are released when its session expires.
+  wait_for("source", [](const v1::QueueDescription& status) { return status.delayed() == 0; });
   expect_all_arrive("source", "target", kMessages);
 }
 

@@ -87,7 +87,7 @@ class MessageGroups {
   void deliver(Consumer& consumer, Key key, Sequence sequence);
   /// Stops tracking removed messages. Returns true if that may unblock a delivery.
   bool on_removed(NumberRange sequences);
-  /// Records that these unacknowledged messages have begun a retry backoff.
+  /// Records that these messages have begun a retry backoff.
   void on_backoff(NumberRange sequences);
   /// Tracks a message from LaneMessages::next_unkeyed(), unless it is tracked already.
   void learn(Key key, Sequence sequence, bool is_in_backoff);

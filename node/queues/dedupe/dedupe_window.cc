@@ -135,7 +135,7 @@ Status DedupeWindow::restore(const v1::DedupeState& state) {
 DedupeIds::DedupeIds(const MessageBatch& batch) : ids_(batch.distinct_headers().size()) {
   for (std::size_t i = 0; i < ids_.size(); ++i) {
     const std::string_view text = find_deduplication_id(batch.distinct_headers()[i]);
-    if (text.empty()) continue;
+    if (text.empty() || is_moved(batch.distinct_headers()[i])) continue;
     ids_[i] = DedupeId::of(text);
     any_ = true;
   }

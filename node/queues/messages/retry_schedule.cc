@@ -1,5 +1,6 @@
 #include "node/queues/messages/retry_schedule.h"
 
+#include <algorithm>
 #include <iterator>
 
 namespace segue::node {
@@ -69,6 +70,17 @@ bool RetrySchedule::find_from(std::uint64_t sequence, NumberRange* found) const 
   if (at == spans_.end()) return false;
   *found = {at->first, at->second.last};
   return true;
+}
+
+std::vector<RetrySchedule::Part> RetrySchedule::within(NumberRange range) const {
+  std::vector<Part> parts;
+  for (NumberRange span;
+       range.first <= range.last && find_from(range.first, &span) && span.first <= range.last;
+       range.first = span.last + 1) {
+    parts.push_back({{std::max(span.first, range.first), std::min(span.last, range.last)},
+                     spans_.at(span.first).until_ms});
+  }
+  return parts;
 }
 
 }  // namespace segue::node

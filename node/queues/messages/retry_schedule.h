@@ -36,6 +36,12 @@ class RetrySchedule {
   /// Finds the range that contains `sequence`, or else the next one. Returns false if there is
   /// none.
   bool find_from(std::uint64_t sequence, NumberRange* found) const;
+  struct Part {
+    NumberRange sequences;
+    std::int64_t until_ms = 0;
+  };
+  /// Returns the backoffs of the messages in `range`.
+  std::vector<Part> within(NumberRange range) const;
   const Map& spans() const { return spans_; }
 
  private:

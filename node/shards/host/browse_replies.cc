@@ -27,6 +27,7 @@ void BrowseReplies::send(const BrowsePage& page, const std::vector<MessageRun>& 
   browsed.set_through(through);
   browsed.set_through_key(page.through_key);
   browsed.set_more(more);
+  browsed.set_following(page.following);
   browsed.set_corrupt(page.corrupt);
   browsed.set_lane(page.queue.value);
   browsed.set_generation(page.generation);

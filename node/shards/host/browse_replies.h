@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "common/proto_helpers/message_state.h"
 #include "node/base/peer/credit_claim.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/queue_table.h"
@@ -15,7 +16,7 @@ struct BrowsePage {
   /// A browse position identifies a message in a queue. The high 16 bits select the lane: first
   /// the priorities from the highest down, and then the fair lanes. The low 48 bits hold the
   /// sequence.
-  static constexpr int kLanesShift = 48;
+  static constexpr int kLanesShift = kBrowseSequenceBits;
 
   PeerId peer;
   std::uint64_t request_id = 0;
@@ -29,6 +30,7 @@ struct BrowsePage {
   bool more_lanes = false;
   bool delayed = false;
   std::string through_key = {};
+  std::uint64_t following = 0;  // see v1::BrowseOk
 };
 
 /// Answers browse requests. Reactor thread only.

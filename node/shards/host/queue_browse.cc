@@ -17,7 +17,6 @@ constexpr std::uint64_t kMaxPageBytes = 8u << 20;
 /// Each message counts this many bytes toward the page size limit, on top of its header and body.
 constexpr std::uint64_t kPageBytesPerMessage = 64;
 constexpr int kLanesShift = BrowsePage::kLanesShift;
-constexpr std::uint64_t kSequenceMask = (std::uint64_t{1} << kLanesShift) - 1;
 
 /// Returns the messages for one page. Takes messages from the front of `runs` until their total
 /// size reaches `max_bytes`.
@@ -60,17 +59,13 @@ std::vector<MessageRun> visible_runs(const Lane& lane, const std::vector<Message
 
 }  // namespace
 
-Sequence QueueBrowse::sequence_of(std::uint64_t position) {
-  return Sequence{position & kSequenceMask};
-}
-
 void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const Queue& queue,
                             const v1::Browse& browse, std::uint64_t generation) {
   const std::uint64_t wanted = browse.max_bytes() == 0 ? kDefaultPageBytes : browse.max_bytes();
   Page page{peer,
             request_id,
             queue.messages.id(),
-            Sequence{browse.after() & kSequenceMask},
+            Sequence{browse.after() & kBrowseSequenceMask},
             std::min(wanted, kMaxPageBytes),
             generation};
   if (browse.keys_case() != v1::Browse::KEYS_NOT_SET) return by_key_.on_browse(page, queue, browse);
@@ -151,6 +146,7 @@ void QueueBrowse::finish_page(Page page, const std::vector<MessageRun>& runs, Se
   page.corrupt += static_cast<std::uint64_t>(
       std::count_if(corrupt.begin(), corrupt.end(), [&](Sequence at) { return at <= through; }));
   const bool more_here = through < messages.window().applied_through();
+  page.following = more_here ? messages.window().applied_through().value - through.value : 0;
   const std::uint64_t position = kept.empty() && page.more_lanes && !more_here
                                      ? (page.lanes_before + 1) << kLanesShift
                                      : page.lanes_before << kLanesShift | through.value;

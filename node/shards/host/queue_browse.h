@@ -30,8 +30,6 @@ class QueueBrowse {
   /// `generation` is the Shard::transient_id of the queue's shard.
   void on_browse(PeerId peer, std::uint64_t request_id, const Queue& queue,
                  const v1::Browse& browse, std::uint64_t generation);
-  /// Returns the sequence of the message at a position that a browse has returned.
-  static Sequence sequence_of(std::uint64_t position);
 
  private:
   using Page = BrowsePage;

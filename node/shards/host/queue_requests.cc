@@ -190,7 +190,8 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
         fmt::format("no queue with id {} on this node; it was deleted or never declared", id));
     return output_.queue_reply(peer, std::move(reply), {});
   }
-  if (queue->settings.kind.is_stream() && (request.has_get() || request.has_purge())) {
+  if (queue->settings.kind.is_stream() &&
+      (request.has_get() || request.has_purge() || request.has_take_messages())) {
     *reply.mutable_error() = status_error(
         Code::kNotImplemented, queue->display_name(),
         fmt::format("queue {} is a stream, which {}", queue->display_name(),
@@ -214,8 +215,8 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       return purge(peer, request.request_id(), *queue);
     case v1::QueueRequest::kCancelDelayed:
       return cancel_delayed(peer, request, *queue);
-    case v1::QueueRequest::kRemoveMessage:
-      return remove_message(peer, request, *queue);
+    case v1::QueueRequest::kTakeMessages:
+      return taker_.on_request(peer, request.request_id(), *queue, request.take_messages());
     case v1::QueueRequest::kChangePosition:
       return change_position(peer, request, *queue);
     case v1::QueueRequest::kStatus:
@@ -341,36 +342,6 @@ void QueueRequests::cancel_delayed(PeerId peer, const v1::QueueRequest& request,
   } else {
     output_.queue_reply(peer, std::move(answer.reply), {});
   }
-}
-
-void QueueRequests::remove_message(PeerId peer, const v1::QueueRequest& request, Queue& queue) {
-  DeferredQueueReply answer{peer, {}};
-  answer.reply.set_request_id(request.request_id());
-  const v1::RemoveMessage& wanted = request.remove_message();
-  const Sequence sequence = QueueBrowse::sequence_of(wanted.position());
-  Lane* const lane = queues_.find(QueueId{wanted.lane()});
-  const auto refuse = [&](std::string_view obstacle) {
-    *answer.reply.mutable_error() = status_error(
-        Code::kNotFound, queue.display_name(),
-        fmt::format("cannot remove the message from queue {}: {}", queue.display_name(), obstacle));
-    output_.queue_reply(peer, std::move(answer.reply), {});
-  };
-  if (queue.settings.kind.is_stream()) return refuse("it is a stream");
-  if (wanted.generation() != shards_.of(queue).transient_id)
-    return refuse("its shard has restarted; browse it again");
-  if (lane == nullptr || lane->parent != &queue || lane->schedule ||
-      !lane->messages.is_ready(sequence, disk_))
-    return refuse("the message is with a consumer, waits for a retry, or has left");
-  if (wanted.dry_run()) return output_.queue_reply(peer, std::move(answer.reply), {});
-  const NumberRange range{sequence.value, sequence.value};
-  const std::vector<NumberRange> taken = lane->messages.withdraw({range});
-  SEGUE_CHECK(taken.size() == 1);
-  ++lane->messages.stats().settled;
-  ShardSettler& settler = shards_.of(queue).settler;
-  settler.remove(*lane, range, RemovalReason::kAcked);
-  queues_.note_memory(*lane);
-  settler.reply_after_removals(std::move(answer),
-                               queue.messages.durability() == QueueDurability::kSync);
 }
 
 void QueueRequests::change_position(PeerId peer, const v1::QueueRequest& request, Queue& queue) {

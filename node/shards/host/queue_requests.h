@@ -9,6 +9,7 @@
 #include "node/shards/host/host_statistics.h"
 #include "node/shards/host/key_scan.h"
 #include "node/shards/host/manual_collection.h"
+#include "node/shards/host/message_taker.h"
 #include "node/shards/host/oldest_delivery.h"
 #include "node/shards/host/queue_browse.h"
 #include "node/shards/host/queue_sampler.h"
@@ -40,7 +41,8 @@ class QueueRequests {
         unused_(unused),
         tasks_(tasks),
         output_(output),
-        clock_(clock) {}
+        clock_(clock),
+        taker_(disk, queues, shards, clock) {}
 
   void on_request(PeerId peer, const v1::QueueRequest& request);
   /// Sets the source of the effective settings shown in a queue's status. It must outlive this
@@ -53,7 +55,6 @@ class QueueRequests {
   void purge(PeerId peer, std::uint64_t request_id, Queue& queue);
   Step advance_purge(Purge& purge, std::size_t& budget);
   void cancel_delayed(PeerId peer, const v1::QueueRequest& request, Queue& queue);
-  void remove_message(PeerId peer, const v1::QueueRequest& request, Queue& queue);
   void change_position(PeerId peer, const v1::QueueRequest& request, Queue& queue);
   /// Answers a request about the entire node. Returns false if it is of another kind.
   bool answer_for_node(const v1::QueueRequest& request, v1::QueueReply& reply);
@@ -77,6 +78,7 @@ class QueueRequests {
   IncrementalTaskQueue& tasks_;
   PeerOutput& output_;
   const LoopTime& clock_;
+  MessageTaker taker_;
   const PolicySource* policies_ = nullptr;
   TimePoint next_measurement_{};
   QueueSampler sampler_;

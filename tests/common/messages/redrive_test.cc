@@ -42,7 +42,7 @@ TEST(Redrive, ReturnsToOriginalQueueWithoutDeathHeaders) {
   ASSERT_TRUE(last);
   EXPECT_EQ(last->exchange(), "");
   EXPECT_EQ(last->routing_key(), "retry");
-  EXPECT_TRUE(last->mandatory());
+  EXPECT_EQ(last->direct_queue(), "retry");
   EXPECT_EQ(last->properties().message_id(), "id");
   EXPECT_EQ(last->properties().delay_ms(), 0);
   EXPECT_EQ(last->properties().deliver_at_ms(), 0);
@@ -55,17 +55,20 @@ TEST(Redrive, ReturnsToOriginalQueueWithoutDeathHeaders) {
   EXPECT_EQ(first->properties().headers().size(), 4u);
 }
 
-TEST(Redrive, RecordsOriginalExchangeAndKeyOnce) {
+TEST(Redrive, RestoresTheRouteThatTheMessageHadInItsQueue) {
   JsonValue headers = death_headers();
   headers["x-death"][1]["exchange"] = "events";
-  RedrivePlan plan;
-  plan.back_to_first = true;
-  EXPECT_EQ(headers_after(plan, headers),
-            R"({"mine":1,"x-original-exchange":"events","x-original-routing-key":"k1"})");
-  headers["x-original-exchange"] = "e";
-  headers["x-original-routing-key"] = "k";
-  EXPECT_EQ(headers_after(plan, headers),
-            R"({"mine":1,"x-original-exchange":"e","x-original-routing-key":"k"})");
+  for (const RedrivePlan& plan :
+       {RedrivePlan{{}, {}, true, {}}, RedrivePlan{"work", {}, false, {}}}) {
+    v1::MessageHeader back = redriven(plan, dead_letter(headers)).value();
+    EXPECT_EQ(back.direct_queue() + " " + back.exchange() + " " + back.routing_key(),
+              "work events k1");
+    EXPECT_EQ(json_of(back.properties().headers()), R"({"mine":1})");
+    use_default_exchange(back);
+    EXPECT_EQ(back.exchange() + " " + back.routing_key(), " work");
+    EXPECT_EQ(json_of(back.properties().headers()),
+              R"({"mine":1,"x-original-exchange":"events","x-original-routing-key":"k1"})");
+  }
 }
 
 TEST(Redrive, FindsOriginalKeyRegardlessOfEntryOrder) {
@@ -78,18 +81,13 @@ TEST(Redrive, FindsOriginalKeyRegardlessOfEntryOrder) {
   EXPECT_EQ(redriven(plan, dead_letter(headers))->routing_key(), "k1");
 }
 
-TEST(Redrive, AlwaysRemovesDeduplicationId) {
+TEST(Redrive, KeepsTheDeduplicationId) {
   const JsonValue headers = {{"x-deduplication-id", "7"}, {"x-last-death-queue", "q"}};
   RedrivePlan plan;
-  EXPECT_EQ(headers_after(plan, headers), "{}");
-  plan.keep_headers = true;
-  const std::string kept = R"({"x-last-death-queue":"q"})";
-  EXPECT_EQ(headers_after(plan, headers), kept);
-  plan.to_queue = "q";
-  EXPECT_EQ(headers_after(plan, headers), kept);
-  plan.to_queue.reset();
+  EXPECT_EQ(headers_after(plan, headers), R"({"x-deduplication-id":"7"})");
+  EXPECT_TRUE(redriven(plan, dead_letter(headers))->is_moved());
   plan.to_exchange = "x";
-  EXPECT_EQ(headers_after(plan, headers), kept);
+  EXPECT_TRUE(redriven(plan, dead_letter(headers))->is_moved());
 }
 
 TEST(Redrive, FallsBackToXDeathArray) {
@@ -112,7 +110,7 @@ TEST(Redrive, UsesOriginalKeyUnlessOverridden) {
   plan.to_exchange.reset();
   plan.to_queue = "q";
   plan.keep_headers = true;
-  EXPECT_EQ(redriven(plan, dead_letter())->routing_key(), "q");
+  EXPECT_EQ(redriven(plan, dead_letter())->routing_key(), "dead");
   EXPECT_EQ(redriven(plan, dead_letter())->properties().headers().size(), 4u);
 }
 

@@ -153,7 +153,9 @@ def test_troubleshooting_responses_match_their_schemas(make_cluster):
 
     [letter] = call("get", queue + "/messages", query="reason=rejected&search=second", queue="dead")["items"]
     assert letter["death"]["queue"] == "x"
-    assert call("post", queue + "/redrive", {"id": letter["id"]}, queue="dead") == {"moved": 1, "queue": "x"}
+    assert call("post", queue + "/redrive", {"id": letter["id"]}, queue="dead")["queue"] == "x"
+    assert call("post", queue + "/redrive", {"filter": ["text=first"], "dry_run": True}, queue="dead")["moved"] == 1
+    assert call("post", queue + "/remove", {"filter": ["text=first"], "dry_run": True}, queue="dead")["removed"] == 1
 
     steps = call("post", exchange + "/route", {"routing_key": "x", "headers": {"a": 1}})["steps"]
     assert {step["via"] for step in steps} == {"publish", "binding", "dead_letter"}

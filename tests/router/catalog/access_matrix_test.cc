@@ -59,6 +59,8 @@ constexpr AccessRow kAccessRows[] = {
     {"AF..R........", "browse {queue: 'q'}"},
     {"AF..R........", "cancel_delayed {queue: 'q'}"},
     {"AF..R........", "remove_message {queue: 'q'}"},
+    {"AF..R........", "take_messages {queue: 'q'}"},
+    {"AFCWRDONGMPI.", "check_publish {}"},
     {"AF..R........", "change_position {queue: 'q'}"},
     {"A........M...", "trace {routing_key: 'q'}"},
     {"AFCWR...GMP..", "explain_route {exchange: 'x'}"},

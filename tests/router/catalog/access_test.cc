@@ -285,6 +285,10 @@ TEST_F(AccessTest, OnlyMqttSessionsAndAdministratorsUseInternalQueues) {
   header.set_direct_queue(kMqttRetainedQueue);
   EXPECT_EQ(publish_refusal(state_, device("d1"), "/", header, budget_), nullptr);
   EXPECT_NE(publish_refusal(state_, "bob", "/", header, budget_), nullptr);
+  v1::MessageHeader moved;
+  moved.set_is_moved(true);
+  moved.set_direct_queue(kMqttRetainedQueue);
+  EXPECT_NE(publish_refusal(state_, "bob", "/", moved, budget_), nullptr);
   header.set_direct_queue("q");
   EXPECT_NE(publish_refusal(state_, device("d1"), "/", header, budget_), nullptr);
 }

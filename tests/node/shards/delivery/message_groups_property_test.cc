@@ -43,6 +43,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
     groups_.clear();
     consumers_.clear();
     published_.clear();
+    bodies_.clear();
     durable_ = seed % 4 != 0;
     large_ = seed % 2 == 0;
     single_active_ = seed % 5 == 0;
@@ -70,6 +71,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
     // Update the model before any deliveries are checked.
     for (const std::string& body : bodies) {
       if (taken) groups_[group_of(body)][number_of(body)] = {};
+      if (taken) bodies_.push_back(body.substr(0, 8));
     }
   }
 
@@ -171,6 +173,29 @@ class MessageGroupsProperty : public MessageGroupsTest {
     output->replies.clear();
   }
 
+  /// Reserves some messages while others are delivered, and then releases or removes them.
+  void do_take() {
+    if (bodies_.empty()) return;
+    const std::uint64_t first = bodies_.size() - pick(std::min<std::size_t>(bodies_.size(), 40));
+    const NumberRange wanted{first, first + pick(6)};
+    send_take(kQueue, v1::TakeMessages::ACTION_RESERVE, 1, wanted);
+    for (std::uint64_t steps = pick(6); steps > 0 && !HasFatalFailure(); --steps) {
+      pick(2) == 0 ? do_settle() : do_subscribe();
+      run_iteration();
+      check_deliveries();
+    }
+    const auto removed = reply_of(send_take(kQueue, v1::TakeMessages::ACTION_REMOVE, 1,
+                                            {first, first + pick(wanted.count() + 1) - 1}));
+    for (const v1::Range& range : removed.reply.take_messages().taken()) {
+      for (std::uint64_t sequence = range.first(); sequence <= range.last(); ++sequence) {
+        const std::string& body = bodies_.at(sequence - 1);
+        ASSERT_TRUE(groups_[group_of(body)].at(number_of(body)).ready) << "a consumer holds it";
+        groups_[group_of(body)].erase(number_of(body));
+      }
+    }
+    output->replies.clear();
+  }
+
   void do_restart() {
     for (auto& [key, consumer] : consumers_) requeue_in_model(consumer);
     consumers_.clear();
@@ -211,7 +236,8 @@ class MessageGroupsProperty : public MessageGroupsTest {
       std::map<char, int> last;
       for (const SeenMessage& message : delivered.messages) {
         const char group = group_of(message.body);
-        ASSERT_GT(number_of(message.body), std::exchange(last[group], number_of(message.body)));
+        const int previous = std::exchange(last[group], number_of(message.body));
+        ASSERT_TRUE(group == '-' || number_of(message.body) > previous);
         arrived[{group, number_of(message.body)}] = {message, key};
       }
     }
@@ -275,6 +301,8 @@ class MessageGroupsProperty : public MessageGroupsTest {
       case 8:
         if (pick(12) == 0) do_restart();
         return;
+      case 9:
+        return durable_ ? do_take() : do_settle();
       default:
         return do_settle();
     }
@@ -305,6 +333,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
   std::map<char, std::map<int, Message>> groups_;  // unsettled messages, by group and number
   std::map<ConsumerKey, LiveConsumer> consumers_;
   std::map<char, int> published_;
+  std::vector<std::string> bodies_;  // their starts, in the order of a durable queue's sequences
   bool durable_ = true;
   bool large_ = false;
   bool single_active_ = false;

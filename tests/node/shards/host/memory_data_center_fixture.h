@@ -356,6 +356,24 @@ class MemoryDataCenterTest : public ::testing::Test {
     message.mutable_purge();
     return request(message);
   }
+  /// Sends a TakeMessages for the queue's main lane, and returns the id of the request.
+  std::uint64_t send_take(std::uint64_t queue, v1::TakeMessages::Action action,
+                          std::uint64_t reservation, NumberRange sequences) {
+    v1::QueueRequest message;
+    message.set_queue_id(queue);
+    message.mutable_browse()->set_delayed(true);  // answered at once
+    const std::uint64_t generation = request(message).reply.browse().generation();
+    v1::TakeMessages& wanted = *message.mutable_take_messages();
+    wanted.set_lane(queue);
+    wanted.set_generation(generation);
+    wanted.set_action(action);
+    wanted.set_reservation(reservation);
+    if (sequences.first <= sequences.last)
+      write_ranges(std::vector{sequences}, wanted.mutable_positions());
+    message.set_request_id(++last_request);
+    center->on_queue_request(kRouter, message);
+    return last_request;
+  }
   /// Consumes all ready messages and returns their bodies.
   std::vector<std::string> drain(std::uint64_t queue = 1) {
     std::vector<std::string> bodies;

@@ -70,6 +70,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     published_.clear();
     next_seq_ = 1;
     large_ = seed % 2 == 0;
+    reserves_ = seed % 5 < 2;
     options.memory_limit = 2 << 20;
     options.free_disk_limit = 0;
     options.checkpoint_wal_bytes = seed % 3 == 0 ? 4000 : 100'000;
@@ -253,8 +254,22 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     message.set_request_id(++last_request);
     message.mutable_purge();
     center->on_queue_request(kRouter, message);
-    // The model does not know which messages the purge removes. Allow any message of this queue to
-    // disappear unless a consumer holds it.
+    allow_removal(queue);
+  }
+
+  /// Reserves or removes a few of the newer messages, or only ends a reservation.
+  void do_take() {
+    const std::uint64_t queue = 1 + pick(kQueues);
+    const std::uint64_t first = 1 + published_[queue] - pick(published_[queue] / 2 + 1);
+    const bool removes = pick(8) == 0;
+    send_take(queue, removes ? v1::TakeMessages::ACTION_REMOVE : v1::TakeMessages::ACTION_RESERVE,
+              1 + pick(2), {first, first + pick(12) - 1});
+    if (removes) allow_removal(queue);
+  }
+
+  /// The model does not know which messages a purge removes. Allows any message of this queue to
+  /// disappear unless a consumer holds it.
+  void allow_removal(std::uint64_t queue) {
     for (auto& [body, promise] : promises_) {
       if (queue_of(body) == queue && !promise.out) promise.settle_sent = true;
     }
@@ -301,7 +316,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     ASSERT_TRUE(message.redelivered || promise.deliveries == 0)
         << message.body.substr(0, 8) << " was delivered before and is not flagged";
     ASSERT_LE(message.delivery_count, static_cast<std::uint32_t>(promise.ended_without_ack));
-    if (!message.redelivered) {
+    if (!message.redelivered && !reserves_) {
       // Deliveries to different consumers within one loop iteration have no defined order.
       const std::uint64_t lane = lane_key(message.body);
       ASSERT_GT(number_of(message.body), last_fresh_[lane]) << "not in order";
@@ -327,7 +342,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
       std::map<std::uint64_t, std::uint64_t> before;
       for (const SeenMessage& message : delivered.messages) {
         std::uint64_t& last = before[lane_key(message.body)];
-        ASSERT_GT(number_of(message.body), last) << "not in order";
+        ASSERT_TRUE(reserves_ || number_of(message.body) > last) << "not in order";
         last = number_of(message.body);
         check_message(message, at->second.queue, at->second.no_ack);
         if (HasFatalFailure()) return;
@@ -363,8 +378,9 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
       case 0:
       case 1:
       case 2:
-      case 3:
         return do_publish();
+      case 3:
+        return reserves_ ? do_take() : do_publish();
       case 4:
       case 5:
         return do_subscribe();
@@ -489,6 +505,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
   std::uint64_t session_ = 1;
   std::uint64_t last_confirm_ = 0;
   bool large_ = false;
+  bool reserves_ = false;  // later messages may then pass reserved ones
   bool refused_ = false;
   // The shards whose next publish sets `resumes`, which asks the node to accept batches again after
   // a refusal.

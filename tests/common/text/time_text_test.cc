@@ -1,8 +1,8 @@
-#include "cli/terminal/time_text.h"
+#include "common/text/time_text.h"
 
 #include <gtest/gtest.h>
 
-namespace segue::cli {
+namespace segue {
 namespace {
 
 std::int64_t ms_of(std::string_view text) {
@@ -17,10 +17,15 @@ TEST(TimeText, ReadsDatesAndMilliseconds) {
   EXPECT_EQ(ms_of("1700000000123"), 1'700'000'000'123);
 }
 
+TEST(TimeText, AppliesTheOffsetOfAZone) {
+  EXPECT_EQ(ms_of("2026-12-01T09:30:00+01:30"), ms_of("2026-12-01T08:00:00Z"));
+  EXPECT_EQ(ms_of("2026-12-01 03:00:00-05:00"), ms_of("2026-12-01T08:00:00Z"));
+}
+
 TEST(TimeText, RejectsInvalidTimes) {
   for (const char* text :
        {"", "0", "-5", "tomorrow", "2026-02-30T00:00:00Z", "2026-13-01T00:00:00Z",
-        "2026-12-01T24:00:00Z", "2026-12-01", "2026-12-01T08:00:00+01:00", "2026-12-01T08:00:00.Z",
+        "2026-12-01T24:00:00Z", "2026-12-01", "2026-12-01T08:00:00+1", "2026-12-01T08:00:00.Z",
         "2026-12-01T08:00:00.1234Z", "1950-01-01T00:00:00Z", "99999999999999999999", "+1-1-1"}) {
     EXPECT_EQ(ms_of(text), -1) << text;
     EXPECT_NE(parse_time(text).status().message().find("2030-01-31T08:00:00Z"), std::string::npos);
@@ -28,4 +33,4 @@ TEST(TimeText, RejectsInvalidTimes) {
 }
 
 }  // namespace
-}  // namespace segue::cli
+}  // namespace segue

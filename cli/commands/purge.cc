@@ -1,0 +1,119 @@
+#include <fmt/format.h>
+
+#include <string>
+#include <vector>
+
+#include "cli/commands/commands.h"
+#include "cli/connection/session.h"
+#include "cli/messages/connection_session.h"
+#include "cli/messages/selection_notes.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
+#include "common/json/writer/json_output.h"
+#include "common/selection/queue_remover.h"
+
+namespace segue::cli {
+
+namespace {
+
+constexpr const char* kPurgeDescription =
+    "Removes the messages that are ready or in retry backoff. Messages that a consumer holds are "
+    "kept.\n\n"
+    "With --filter, removes only the matching messages, and also matching delayed ones. The other "
+    "messages and the consumers are not affected. The command can be interrupted and repeated.\n\n"
+    "Examples:\n"
+    "  segue queue purge orders\n"
+    "  segue queue purge orders --filter key=customer-42 --dry-run\n"
+    "  segue queue purge orders-dlq --filter dead-before=7d\n";
+
+class PurgeCommand final : public SessionCommand {
+ public:
+  Status check(const OptionTable& /*options*/) override {
+    SEGUE_RETURN_IF_ERROR(filter_.add(expressions_));
+    return filter_.check_values();
+  }
+
+ protected:
+  void declare_options(OptionTable& options) override {
+    options.positional(name_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
+    options.list(expressions_,
+                 {"filter", 'f', "EXPR", "remove only matching messages (repeatable)"});
+    options.flag(dry_run_, {"dry-run", 0, "", "print the number without removing anything"});
+    declare_json(options);
+  }
+  std::string queue() const override { return name_; }
+
+  int run_with(Console& console, client::Connection& connection) override {
+    check_queue_node(connection);
+    if (dry_run_ || !filter_.empty()) return purge_selected(console, connection);
+    const auto messages = connection.admin().purge_queue(name_);
+    if (!messages) return failed(console, messages.error());
+    print(console, {.removed = *messages});
+    return kExitOk;
+  }
+
+ private:
+  int failed(Console& console, const client::Error& error) const {
+    return report(console, fmt::format("purge queue '{}'", name_), error);
+  }
+
+  int purge_selected(Console& console, client::Connection& connection) {
+    ConnectionSession session(console, connection);
+    const auto queue = session.describe(name_);
+    if (!queue) return failed(console, session.error_of(queue.status()));
+    if (queue->has_stream()) {
+      return failed(console, {client::ErrorCode::kNotImplemented, name_,
+                              "it is a stream, which keeps its messages"});
+    }
+    QueueScan scan(
+        session, {.queue = name_, .filter = filter_, .start = {.is_in_delayed = !filter_.empty()}});
+    QueueRemover remover(session, name_, dry_run_);
+    const QueueRemover::Counts& counts = remover.counts();
+    Status status;
+    while (status && scan.has_more() && !console.stop_requested()) {
+      Result<Matches> matches = scan.next(UINT64_MAX);
+      status = matches ? remover.purge(*matches) : matches.status();
+      show_scan_progress(console, counts.removed, dry_run_ ? "found" : "purged", scan);
+    }
+    console.end_progress();
+    if (status || scan.scanned() > 0) print(console, counts);
+    note_skipped(console, counts.held, scan.corrupt());
+    note_messages(console, counts.unknown, "may or may not have been purged; repeat the command");
+    if (!status) return failed(console, session.error_of(status));
+    if (scan.has_more()) return kExitInterrupted;
+    return counts.unknown + scan.corrupt() > 0 ? kExitRefused : kExitOk;
+  }
+
+  void print(Console& console, const QueueRemover::Counts& counts) const {
+    if (json_) {
+      JsonWriter json;
+      json.begin_object().field("queue", name_).field("messages", counts.removed);
+      if (dry_run_ || !filter_.empty()) {
+        json.field("dry_run", dry_run_).field("delayed", counts.delayed);
+        json.field("held", counts.held).field("unknown", counts.unknown);
+      }
+      console.write(json.end_object().take() + "\n");
+    } else {
+      console.write(fmt::format(
+          "{} {}purged from {}{}\n", counted(counts.removed, "message"),
+          dry_run_ ? "would be " : "", printable(name_),
+          counts.delayed == 0 ? ""
+                              : fmt::format(", including {} delayed", grouped(counts.delayed))));
+    }
+    console.flush();
+  }
+
+  std::string name_;
+  std::vector<std::string> expressions_;
+  MessageFilter filter_;
+  bool dry_run_ = false;
+};
+
+}  // namespace
+
+CommandEntry purge_command() {
+  return {"queue purge", "remove the waiting messages of a queue, or those that match a filter",
+          fmt::format("{}\n{}", kPurgeDescription, kFilterHelp), make_command<PurgeCommand>};
+}
+
+}  // namespace segue::cli

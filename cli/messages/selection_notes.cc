@@ -1,0 +1,36 @@
+#include "cli/messages/selection_notes.h"
+
+#include <fmt/format.h>
+
+#include "cli/terminal/table_output.h"
+
+namespace segue::cli {
+
+void note_messages(Console& console, std::uint64_t count, std::string_view what) {
+  if (count > 0) console.note(fmt::format("segue: {} {}", counted(count, "message"), what));
+}
+
+void note_written(Console& console, const QueueWriter::Counts& counts, std::string_view done) {
+  note_messages(console, counts.rerouted,
+                "got the default exchange, because you may not publish with the original route");
+  note_messages(console, counts.unroutable,
+                fmt::format("not {}: unroutable at the destination", done));
+  note_messages(console, counts.refused, fmt::format("not {}: rejected by the destination", done));
+  note_messages(console, counts.unknown,
+                "may or may not have been stored; a repeat duplicates those that were");
+  if (!counts.first_failure)
+    console.note("segue: first reason: " + printable(counts.first_failure.to_string()));
+}
+
+void note_skipped(Console& console, std::uint64_t held, std::uint64_t corrupt) {
+  note_messages(console, held, "left alone: held by a consumer or by another command");
+  note_messages(console, corrupt, "skipped: corrupt on the node's disk");
+}
+
+void show_scan_progress(Console& console, std::uint64_t count, std::string_view done,
+                        const QueueScan& scan) {
+  console.progress(
+      fmt::format("{} {}, {} scanned", grouped(count), done, counted(scan.scanned(), "message")));
+}
+
+}  // namespace segue::cli

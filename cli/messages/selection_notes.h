@@ -1,0 +1,22 @@
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "cli/terminal/console.h"
+#include "common/selection/queue_scan.h"
+#include "common/selection/queue_writer.h"
+
+namespace segue::cli {
+
+/// Prints "segue: N messages `what`", unless `count` is 0.
+void note_messages(Console& console, std::uint64_t count, std::string_view what);
+/// Prints which messages were not stored, or lost their route. `done` is a word such as "moved".
+void note_written(Console& console, const QueueWriter::Counts& counts, std::string_view done);
+/// Prints how many matches a consumer has held, and how many messages were corrupt on disk.
+void note_skipped(Console& console, std::uint64_t held, std::uint64_t corrupt);
+/// Updates the progress line. `done` is a word such as "moved".
+void show_scan_progress(Console& console, std::uint64_t count, std::string_view done,
+                        const QueueScan& scan);
+
+}  // namespace segue::cli

@@ -1,0 +1,52 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/base/status.h"
+#include "segue/v1/types.pb.h"
+
+namespace segue {
+
+/// The conditions by which the CLI, the HTTP API and the console select messages. A message must
+/// satisfy all of them. kFilterHelp describes the syntax.
+class MessageFilter {
+ public:
+  using KeyOf = std::function<std::string(const v1::MessageHeader&)>;
+
+  /// Adds conditions. Returns INVALID_CONFIG with the 1-based position of a syntax error.
+  Status add(const std::vector<std::string>& expressions);
+  /// Adds the condition FIELD=VALUE, unless `value` is empty. Requires a field that holds text.
+  void require(std::string field, std::string value);
+  bool empty() const { return conditions_.empty(); }
+  /// Fails if a condition may select far more than was meant, as it does when a shell variable is
+  /// unset. Call before removing messages.
+  Status check_values() const;
+  bool matches(const v1::MessageHeader& header, std::string_view body, const KeyOf& key_of) const;
+
+ private:
+  struct Condition {
+    std::string field;      // "header", or a message field such as "routing-key"
+    std::string name = {};  // the header's name, if `field` is "header"
+    bool present = false;   // test only whether the header exists, ignoring its value
+    bool negated = false;
+    bool text_only = false;
+    std::string value = {};
+    std::int64_t time_ms = 0;  // the value of a field that is a time
+  };
+  struct Parser;
+
+  /// Ignores `condition.negated`.
+  static bool satisfies(const Condition& condition, const v1::MessageHeader& header,
+                        std::string_view body, const KeyOf& key_of);
+
+  std::vector<Condition> conditions_;
+};
+
+/// The description of the filter syntax in --help.
+extern const char* const kFilterHelp;
+
+}  // namespace segue

@@ -1,0 +1,136 @@
+#include "common/selection/queue_remover.h"
+
+#include <google/protobuf/util/message_differencer.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/random.h"
+#include "common/base/range_set.h"
+#include "common/proto_helpers/message_state.h"
+
+namespace segue {
+
+namespace {
+
+std::uint64_t sequence_in(const FoundMessage& found) {
+  return found.position & kBrowseSequenceMask;
+}
+
+void keep_only(const RangeSet& sequences, Matches& matches) {
+  std::erase_if(matches.messages,
+                [&](const FoundMessage& found) { return !sequences.contains(sequence_in(found)); });
+}
+
+bool is_same_message(const StoredMessage& one, const StoredMessage& other) {
+  return one.body.view() == other.body.view() &&
+         google::protobuf::util::MessageDifferencer::Equals(one.header, other.header);
+}
+
+}  // namespace
+
+Status QueueRemover::reserve(Matches& matches) {
+  if (matches.messages.empty()) return {};
+  reservation_ = SystemRandom().next_u64();
+  SEGUE_ASSIGN_OR_RETURN(taken, take(v1::TakeMessages::ACTION_RESERVE, matches));
+  counts_.held += taken.held;
+  return {};
+}
+
+Status QueueRemover::remove(Matches copied) {
+  if (reservation_ == 0) return {};
+  const std::uint64_t wanted = copied.messages.size();
+  const Result<Taken> taken = take(v1::TakeMessages::ACTION_REMOVE, copied);
+  reservation_ = 0;
+  if (!taken) copied.messages.clear();
+  count_removed(copied);
+  counts_.unknown += wanted - copied.messages.size();
+  return taken.status();
+}
+
+Status QueueRemover::purge(Matches& matches) {
+  const std::uint64_t wanted = matches.messages.size();
+  if (wanted == 0) return {};
+  const Result<Taken> taken = take(v1::TakeMessages::ACTION_PURGE, matches);
+  has_purged_ = true;
+  if (!taken) {
+    if (is_unknown_outcome(taken.status())) counts_.unknown += wanted;
+    return taken.status();
+  }
+  count_removed(matches);
+  counts_.held += taken->held;
+  if (taken->was_repeated) counts_.unknown += wanted - matches.messages.size() - taken->held;
+  return {};
+}
+
+void QueueRemover::count_removed(const Matches& matches) {
+  counts_.removed += matches.messages.size();
+  if (matches.start.is_in_delayed) counts_.delayed += matches.messages.size();
+}
+
+Result<QueueRemover::Taken> QueueRemover::take(v1::TakeMessages::Action action, Matches& matches) {
+  Taken result;
+  if (is_dry_run_) {
+    result.held = std::erase_if(matches.messages, [](const FoundMessage& found) {
+      return found.state == v1::BrowseOk::STATE_UNSETTLED;
+    });
+    return result;
+  }
+  while (true) {
+    RangeSet sequences;
+    for (const FoundMessage& found : matches.messages)
+      sequences.add({sequence_in(found), sequence_in(found)});
+    v1::Request request;
+    v1::TakeMessages& wanted = *request.mutable_take_messages();
+    wanted.set_queue(queue_);
+    wanted.set_lane(matches.lane);
+    wanted.set_generation(matches.generation);
+    wanted.set_action(action);
+    wanted.set_reservation(reservation_);
+    wanted.set_continues(has_purged_);
+    write_ranges(sequences.ranges(), wanted.mutable_positions());
+    const Result<v1::Reply> reply = session_.call(request);
+    if (!reply) {
+      // One repeat is enough for a restart or a failover, because it waits for the node.
+      if (!is_unknown_outcome(reply.status()) || std::exchange(result.was_repeated, true))
+        return reply.status();
+      continue;
+    }
+    const v1::TakeMessagesOk& answer = reply->take_messages_ok();
+    if (answer.is_outdated() && !matches.messages.empty()) {
+      SEGUE_RETURN_IF_ERROR(refresh(action, matches));
+      continue;
+    }
+    sequences.clear();
+    for (const v1::Range& range : answer.taken()) sequences.add({range.first(), range.last()});
+    keep_only(sequences, matches);
+    result.held = answer.held();
+    return result;
+  }
+}
+
+Status QueueRemover::refresh(v1::TakeMessages::Action action, Matches& matches) {
+  SEGUE_ASSIGN_OR_RETURN(queue, session_.describe(queue_));
+  // A transient queue may have lost the copied messages, and have equal ones in their positions.
+  if (action == v1::TakeMessages::ACTION_REMOVE && !queue.durable()) matches.messages.clear();
+  QueueScan scan(session_, {.queue = queue_, .start = matches.start, .only_delayed = true});
+  RangeSet unchanged;
+  std::optional<std::uint64_t> generation;
+  auto next = matches.messages.begin();
+  while (next != matches.messages.end() && scan.has_more()) {
+    SEGUE_ASSIGN_OR_RETURN(page, scan.next(kMaxTakenMessages));
+    if (page.lane != matches.lane) break;
+    if (!generation) generation = page.generation;  // after a further restart, the take fails again
+    for (const FoundMessage& found : page.messages) {
+      while (next != matches.messages.end() && sequence_in(*next) < sequence_in(found)) ++next;
+      if (next != matches.messages.end() && sequence_in(*next) == sequence_in(found) &&
+          is_same_message(next->message, found.message))
+        unchanged.add({sequence_in(found), sequence_in(found)});
+    }
+  }
+  matches.generation = generation.value_or(0);
+  keep_only(unchanged, matches);
+  return {};
+}
+
+}  // namespace segue

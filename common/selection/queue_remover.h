@@ -1,0 +1,57 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "common/selection/queue_scan.h"
+
+namespace segue {
+
+/// Removes the matches of a QueueScan from their queue, and reserves them while they are copied.
+/// Leaves alone the matches that a consumer or another reservation holds. Not thread-safe.
+class QueueRemover {
+ public:
+  struct Counts {
+    std::uint64_t removed = 0;
+    std::uint64_t delayed = 0;  // how many of the removed messages were not yet due
+    std::uint64_t held = 0;
+    /// After a reservation: the copied messages that may still be in the queue, or that a consumer
+    /// may have received too. In a purge: the messages that may or may not have been removed.
+    std::uint64_t unknown = 0;
+  };
+
+  /// A dry run changes only the counts. `session` must outlive this object.
+  QueueRemover(MessageSession& session, std::string queue, bool is_dry_run)
+      : session_(session), queue_(std::move(queue)), is_dry_run_(is_dry_run) {}
+
+  /// Keeps the messages from consumers until the next remove(), or until the session ends. Erases
+  /// from `matches` those that could not be reserved.
+  Status reserve(Matches& matches);
+  /// Removes the reserved messages that are still listed in `copied`, and releases the others.
+  Status remove(Matches copied);
+  /// Removes messages that have no copy. Erases from `matches` those that were not removed.
+  Status purge(Matches& matches);
+
+  const Counts& counts() const { return counts_; }
+
+ private:
+  struct Taken {
+    std::uint64_t held = 0;
+    bool was_repeated = false;  // an earlier attempt may have removed the missing messages
+  };
+
+  /// Erases from `matches` the messages that were not taken.
+  Result<Taken> take(v1::TakeMessages::Action action, Matches& matches);
+  /// Finds the messages again after their shard has restarted, and erases those that have changed.
+  Status refresh(v1::TakeMessages::Action action, Matches& matches);
+  void count_removed(const Matches& matches);
+
+  MessageSession& session_;
+  const std::string queue_;
+  const bool is_dry_run_;
+  std::uint64_t reservation_ = 0;
+  bool has_purged_ = false;
+  Counts counts_;
+};
+
+}  // namespace segue

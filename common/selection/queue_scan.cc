@@ -1,0 +1,100 @@
+#include "common/selection/queue_scan.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/range_set.h"
+#include "common/messages/message_ids.h"
+#include "common/messages/redrive.h"
+#include "common/proto_helpers/message_state.h"
+
+namespace segue {
+
+Result<Matches> QueueScan::next(std::uint64_t max_count) {
+  if (unread_.empty() && has_more_) SEGUE_RETURN_IF_ERROR(read_page());
+  Matches matches = page_;
+  const MessageFilter::KeyOf key = [this](const auto& header) { return key_of(header); };
+  for (; !unread_.empty() && matches.messages.size() < std::min(max_count, kMaxTakenMessages);
+       unread_.pop_front()) {
+    FoundMessage& found = unread_.front();
+    ++scanned_;
+    page_.start.after = found.position;
+    if (options_.filter.matches(found.message.header, found.message.body.view(), key))
+      matches.messages.push_back(std::move(found));
+  }
+  SEGUE_RETURN_IF_ERROR(key_error_);
+  return matches;
+}
+
+Status QueueScan::read_page() {
+  v1::Request request;
+  v1::Browse& browse = *request.mutable_browse();
+  browse.set_queue(options_.queue);
+  browse.set_delayed(cursor_.is_in_delayed);
+  browse.set_partition(cursor_.partition);
+  browse.set_after(cursor_.after);
+  browse.set_max_bytes(options_.page_bytes);
+  std::string bodies;
+  SEGUE_ASSIGN_OR_RETURN(reply, session_.request(request, bodies));
+  const v1::BrowseOk& page = reply.browse_ok();
+  corrupt_ += page.corrupt();
+  cursor_.partition = page.partition();
+  cursor_.after = page.through();
+  page_ = {cursor_, page.lane(), page.generation(), {}};
+
+  NumberRange wanted{0, UINT64_MAX};
+  if (page.has_batch() && page.has_following() && !options_.includes_new) {
+    const std::uint64_t through = page.through() & kBrowseSequenceMask;
+    wanted.last =
+        last_sequences_.try_emplace(page.lane(), through + page.following()).first->second;
+    if (const auto skipped = options_.skipped.find(page.lane());
+        skipped != options_.skipped.end()) {
+      wanted.first = skipped->second + 1;
+      cursor_.after += skipped->second - std::min(skipped->second, through);
+    }
+    if (through >= wanted.last) cursor_.after |= kBrowseSequenceMask;
+  }
+  std::vector<StoredMessage> messages =
+      messages_of(page.batch(), SharedBytes::from(std::move(bodies)));
+  int index = 0;
+  for (const v1::Range& range : page.positions()) {
+    for (std::uint64_t position = range.first(); position <= range.last(); ++position, ++index) {
+      const std::uint64_t sequence = position & kBrowseSequenceMask;
+      if (sequence < wanted.first || sequence > wanted.last) continue;
+      FoundMessage found{std::move(messages.at(static_cast<std::size_t>(index))), position};
+      if (index < page.states_size()) found.state = page.states(index);
+      if (index < page.delivery_counts_size()) found.delivery_count = page.delivery_counts(index);
+      if (index < page.due_ms_size()) found.due_ms = page.due_ms(index);
+      unread_.push_back(std::move(found));
+    }
+  }
+  if (!unread_.empty()) page_.start.after = unread_.front().position - 1;
+  if (page.more()) return {};
+  // The delayed messages come first, so that one which becomes due meanwhile is not missed.
+  has_more_ = cursor_.is_in_delayed && !options_.only_delayed;
+  if (has_more_) cursor_ = {};
+  return {};
+}
+
+std::optional<KeySource> QueueScan::key_source_for(const std::string& queue) {
+  const auto [known, is_new] = key_sources_.try_emplace(queue);
+  if (!is_new) return known->second;
+  const Result<v1::QueueDescription> description = session_.describe(queue);
+  if (description) {
+    known->second = key_source_of(*description);
+  } else if (description.status().code() != Code::kNotFound &&
+             description.status().code() != Code::kAccessRefused) {
+    key_error_ = description.status();
+  }
+  return known->second;
+}
+
+std::string QueueScan::key_of(const v1::MessageHeader& header) {
+  std::optional<KeySource> source = key_source_for(options_.queue);
+  const std::optional<v1::MessageHeader> original = source ? std::nullopt : redriven({}, header);
+  if (original) source = key_source_for(original->direct_queue());
+  const std::string serialized = (original ? *original : header).SerializeAsString();
+  return header_text(source.value_or(KeySource()).find(serialized));
+}
+
+}  // namespace segue

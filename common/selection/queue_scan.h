@@ -1,0 +1,96 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/selection/message_filter.h"
+#include "common/selection/message_session.h"
+
+namespace segue {
+
+/// A message that a QueueScan has found.
+struct FoundMessage {
+  StoredMessage message;
+  std::uint64_t position = 0;
+  std::optional<v1::BrowseOk::State> state = {};  // unset in a stream, and for a delayed message
+  std::uint32_t delivery_count = 0;
+  std::int64_t due_ms = 0;  // 0 unless the message is delayed
+};
+
+/// The point at which a QueueScan continues.
+struct ScanCursor {
+  bool is_in_delayed = false;
+  std::uint64_t partition = 0;  // see v1::Browse
+  std::uint64_t after = 0;
+};
+
+/// Matching messages from one page of a queue.
+struct Matches {
+  ScanCursor start;
+  std::uint64_t lane = 0;
+  std::uint64_t generation = 0;
+  std::vector<FoundMessage> messages;
+};
+
+/// Finds the messages of a queue that match a filter. It only browses, so it disturbs no consumer.
+/// Not thread-safe.
+class QueueScan {
+ public:
+  struct Options {
+    std::string queue;
+    MessageFilter filter = {};
+    /// A scan that starts in the delayed messages goes on to the others, unless `only_delayed` is
+    /// set.
+    ScanCursor start = {};
+    bool only_delayed = false;
+    /// If false, each priority or partition ends where it ended when the scan reached it. The scan
+    /// then ends even if messages arrive faster than it reads them.
+    bool includes_new = false;
+    std::uint64_t page_bytes = 0;  // 0 for the broker's default
+    /// The ends() of an earlier scan, whose messages this one skips.
+    std::map<std::uint64_t, std::uint64_t> skipped = {};
+  };
+
+  /// `session` must outlive the scan.
+  QueueScan(MessageSession& session, Options options)
+      : session_(session), options_(std::move(options)), cursor_(options_.start) {}
+
+  bool has_more() const { return has_more_ || !unread_.empty(); }
+  /// Returns up to `max_count` further matches, and never more than one v1::TakeMessages can take.
+  /// Reads at most one page, so the result may be empty although has_more() is true.
+  Result<Matches> next(std::uint64_t max_count);
+
+  /// Returns the sequence number at which the scan has ended each lane.
+  const std::map<std::uint64_t, std::uint64_t>& ends() const { return last_sequences_; }
+  /// Returns a start from which another scan finds the matches that next() has not returned.
+  ScanCursor cursor() const { return unread_.empty() ? cursor_ : page_.start; }
+  /// Returns the number of messages that were compared with the filter.
+  std::uint64_t scanned() const { return scanned_; }
+  /// Returns the number of messages that were skipped, because they are corrupt on disk.
+  std::uint64_t corrupt() const { return corrupt_; }
+
+ private:
+  Status read_page();
+  /// Returns the key of a message. In a queue without a key source, a dead letter has the key that
+  /// it had in its last queue.
+  std::string key_of(const v1::MessageHeader& header);
+  std::optional<KeySource> key_source_for(const std::string& queue);
+
+  MessageSession& session_;
+  const Options options_;
+  ScanCursor cursor_;  // of the next page
+  bool has_more_ = true;
+  Matches page_;  // describes `unread_`, and has no messages itself
+  std::deque<FoundMessage> unread_;
+  std::map<std::uint64_t, std::uint64_t> last_sequences_;  // by lane
+  std::map<std::string, std::optional<KeySource>> key_sources_;
+  Status key_error_;
+  std::uint64_t scanned_ = 0;
+  std::uint64_t corrupt_ = 0;
+};
+
+}  // namespace segue

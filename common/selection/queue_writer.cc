@@ -1,0 +1,142 @@
+#include "common/selection/queue_writer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/utf8.h"
+#include "common/messages/redrive.h"
+#include "common/rules/queue_arguments.h"
+
+namespace segue {
+
+namespace {
+
+std::string destination_name(const v1::MessageHeader& header) {
+  if (header.direct_queue().empty() && !header.exchange().empty())
+    return fmt::format("exchange '{}'", printable(header.exchange()));
+  return fmt::format(
+      "queue '{}'",
+      printable(header.direct_queue().empty() ? header.routing_key() : header.direct_queue()));
+}
+
+std::uint64_t room_below(const v1::FieldValue& limit, std::uint64_t used) {
+  if (!limit.has_int_value()) return UINT64_MAX;
+  const auto most = static_cast<std::uint64_t>(limit.int_value());
+  return most - std::min(most, used);
+}
+
+}  // namespace
+
+std::vector<bool> QueueWriter::write(std::vector<StoredMessage> messages) {
+  refusals_.clear();
+  // Consumers and publishers may have changed the room in the queues.
+  if (!options_.is_dry_run) destinations_.clear();
+  struct Sent {
+    std::size_t index;
+    bool is_rerouted;
+  };
+  std::vector<Sent> sent;
+  std::vector<StoredMessage> accepted;
+  for (std::size_t i = 0; i < messages.size(); ++i) {
+    const Result<bool> is_rerouted = choose_route(messages[i].header);
+    const Status status = is_rerouted ? take_room(messages[i]) : is_rerouted.status();
+    if (!status) {
+      count(messages[i].header, status);
+      continue;
+    }
+    sent.push_back({i, *is_rerouted});
+    accepted.push_back(std::move(messages[i]));
+  }
+  const std::vector<Status> outcomes =
+      options_.is_dry_run ? std::vector<Status>(accepted.size()) : session_.publish(accepted);
+  std::vector<bool> is_stored(messages.size());
+  for (std::size_t i = 0; i < sent.size(); ++i) {
+    count(accepted[i].header, outcomes[i]);
+    is_stored[sent[i].index] = outcomes[i].is_ok();
+    if (outcomes[i] && sent[i].is_rerouted) ++counts_.rerouted;
+  }
+  return is_stored;
+}
+
+QueueWriter::Destination& QueueWriter::destination_of(const std::string& queue) {
+  Destination& destination = destinations_[queue];
+  if (std::exchange(destination.is_described, true)) return destination;
+  const Result<v1::QueueDescription> found = session_.describe(queue);
+  // If the queue is missing or unavailable, the publish reports that.
+  if (!found) return destination;
+  const auto source = key_source_of(*found);
+  destination.may_use_routing_key =
+      source ? source->kind() == KeySource::Kind::kRoutingKey : !found->available();
+  if (options_.may_displace || found->has_stream() || !found->available() ||
+      setting_of(*found, kOverflow.name).string_value().starts_with("reject-publish"))
+    return destination;
+  destination.free_messages = room_below(setting_of(*found, kMaxLength.name), found->ready());
+  destination.free_bytes = room_below(setting_of(*found, kMaxLengthBytes.name), found->bytes());
+  return destination;
+}
+
+Result<bool> QueueWriter::choose_route(v1::MessageHeader& header) {
+  const std::string& queue = header.direct_queue();
+  if (keeps_any_route_ || queue.empty()) return false;
+  v1::Request request;
+  v1::MessageHeader& route = *request.mutable_check_publish();
+  prepare_move(route, queue);
+  route.set_exchange(header.exchange());
+  route.set_routing_key(header.routing_key());
+  *route.mutable_extra_routing_keys() = header.extra_routing_keys();
+  const auto [refusal, is_new] = refusals_.try_emplace(route.SerializeAsString());
+  if (is_new) {
+    const Result<v1::Reply> reply = session_.call(request);
+    if (!reply) {
+      refusals_.erase(refusal);
+      return reply.status();
+    }
+    refusal->second = reply->check_publish_ok().refusal();
+    keeps_any_route_ = reply->check_publish_ok().keeps_any_route();
+  }
+  if (refusal->second.empty()) return false;
+  if (header.routing_key() != queue && destination_of(queue).may_use_routing_key) {
+    return Status(
+        Code::kAccessRefused,
+        "the message cannot keep its route, and the default exchange could change its key: " +
+            refusal->second);
+  }
+  use_default_exchange(header);
+  return true;
+}
+
+Status QueueWriter::take_room(const StoredMessage& message) {
+  const v1::MessageHeader& header = message.header;
+  if (header.direct_queue().empty() || header.properties().deliver_at_ms() != 0) return {};
+  Destination& destination = destination_of(header.direct_queue());
+  if (destination.free_messages == 0 || destination.free_bytes < message.body.size()) {
+    destination.free_messages = 0;  // a smaller message must not overtake this one
+    return {Code::kQueueFull, destination_name(header) +
+                                  " is full and would drop its oldest messages (x-max-length)"};
+  }
+  --destination.free_messages;
+  destination.free_bytes -= message.body.size();
+  return {};
+}
+
+void QueueWriter::count(const v1::MessageHeader& header, const Status& outcome) {
+  if (outcome) {
+    ++counts_.stored;
+    ++counts_.destinations[destination_name(header)];
+    return;
+  }
+  Status failure = outcome;
+  if (outcome.code() == Code::kNoRoute) {
+    ++counts_.unroutable;
+    const bool is_routed = header.direct_queue().empty() && !header.exchange().empty();
+    failure = {Code::kNoRoute, destination_name(header) +
+                                   (is_routed ? " has no matching binding" : " does not exist")};
+  } else {
+    ++(is_unknown_outcome(outcome) ? counts_.unknown : counts_.refused);
+  }
+  if (counts_.first_failure) counts_.first_failure = failure;
+}
+
+}  // namespace segue

@@ -1,0 +1,294 @@
+// Browsing, redriving and removing the messages of a queue that match a filter.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <functional>
+
+#include "common/base/checksum.h"
+#include "common/json/reader/json_members.h"
+#include "common/proto_helpers/message_state.h"
+#include "common/selection/message_mover.h"
+#include "router/api/message_writer.h"
+#include "router/api/routes.h"
+
+namespace segue::router::api {
+
+namespace {
+
+constexpr std::uint64_t kSelectionPageBytes = 64 << 10;
+constexpr const char* kNotDeadLettered = "the message was not dead-lettered; specify to_queue";
+
+class ApiMessageSession final : public MessageSession {
+ public:
+  explicit ApiMessageSession(ApiSession& session) : session_(session) {}
+
+  Result<v1::Reply> request(const v1::Request& request, std::string& bodies) override {
+    return session_.request(request, &bodies);
+  }
+  std::vector<Status> publish(const std::vector<StoredMessage>& messages) override {
+    std::vector<Status> outcomes;
+    while (outcomes.size() < messages.size()) {
+      const std::vector<Status> more = publish_batch(messages, outcomes.size());
+      outcomes.insert(outcomes.end(), more.begin(), more.end());
+      const auto unknown = std::find_if(more.begin(), more.end(), is_unknown_outcome);
+      if (unknown != more.end())
+        outcomes.resize(messages.size(), Status(Code::kResourceError, unknown->message()));
+    }
+    return outcomes;
+  }
+
+ private:
+  /// Publishes as many messages from the index `first` on as any session has credit for.
+  std::vector<Status> publish_batch(const std::vector<StoredMessage>& messages, std::size_t first) {
+    constexpr std::size_t kMaxMessages = 128;
+    constexpr std::size_t kMaxBytes = 32 << 10;
+    std::vector<Message> batch;
+    std::size_t bytes = 0;
+    for (std::size_t i = first; i < std::min(messages.size(), first + kMaxMessages); ++i) {
+      bytes += messages[i].body.size() + messages[i].header.ByteSizeLong();
+      if (i > first && bytes > kMaxBytes) break;
+      batch.push_back({messages[i].header, std::string(messages[i].body.view())});
+    }
+    std::vector<const Message*> pointers;
+    pointers.reserve(batch.size());
+    for (const Message& message : batch) pointers.push_back(&message);
+    Result<std::vector<Status>> outcomes = session_.publish(pointers);
+    if (outcomes) return std::move(*outcomes);
+    // The session has ended before the confirms arrived.
+    return {batch.size(), Status(Code::kTimeout, outcomes.status().message())};
+  }
+
+  ApiSession& session_;
+};
+
+/// Identifies the message even if a resize has given its position to another one.
+std::string id_of(const Matches& matches, const FoundMessage& found) {
+  return fmt::format("{}-{:x}", found.position,
+                     xxh3_64(found.message.body.view()) ^
+                         xxh3_64(found.message.header.properties().message_id()) ^ matches.lane);
+}
+
+void write_state(JsonWriter& json, const FoundMessage& found) {
+  if (found.state) {
+    json.field("state", state_name(*found.state))
+        .field("delivery_count", std::uint64_t{found.delivery_count});
+  }
+  const std::optional<LastDeath> death = last_death_of(found.message.header.properties());
+  if (!death) return;
+  json.key("death").begin_object().field("reason", death->reason).field("queue", death->queue);
+  if (!death->error.empty()) json.field("error", death->error);
+  json.field("time", death->time_ms).field("count", death->count).end_object();
+}
+
+Reply browse_messages(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(after, call.number("after", 0));
+  SEGUE_ASSIGN_OR_RETURN(left, call.number("count", 20));
+  SEGUE_ASSIGN_OR_RETURN(truncate, call.number("truncate", UINT64_MAX));
+  MessageFilter filter;
+  SEGUE_RETURN_IF_ERROR(filter.add(call.url.filters));
+  filter.require("last-reason", call.query("reason"));
+  filter.require("error", call.query("error"));
+  filter.require("text", call.query("search"));
+  ApiMessageSession session(call.session);
+  QueueScan scan(session, {.queue = call["queue"],
+                           .filter = std::move(filter),
+                           .start = {.after = after},
+                           .includes_new = true,
+                           .page_bytes = kSelectionPageBytes});
+  const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
+  MessageWriter rows(call, {false, truncate});
+  rows.json.begin_object().key("items").begin_array();
+  while (scan.has_more() && left > 0 && !rows.full() &&
+         std::chrono::steady_clock::now() < deadline) {
+    SEGUE_ASSIGN_OR_RETURN(matches, scan.next(left));
+    left -= matches.messages.size();
+    for (const FoundMessage& found : matches.messages) {
+      SEGUE_RETURN_IF_ERROR(rows.begin_message(found.message.header, found.message.body.view()));
+      rows.json.field("position", std::to_string(found.position))
+          .field("id", id_of(matches, found));
+      write_state(rows.json, found);
+      rows.json.end_object();
+    }
+  }
+  rows.json.end_array().field("next", std::to_string(scan.cursor().after));
+  return ok(rows.json.field("more", scan.has_more()).end_object());
+}
+
+/// The members of a request body that select messages.
+struct Selection {
+  MessageFilter filter;
+  std::optional<std::string> id;
+  std::optional<ScanCursor> start;
+  std::uint64_t count = 0;
+  bool is_dry_run = false;
+};
+
+Result<Selection> read_selection(Members& members) {
+  Selection selection;
+  const std::vector<std::string> expressions = members.texts("filter");
+  if (members.has("id")) selection.id = members.text("id");
+  const std::string after = members.text("after", "");
+  selection.count = std::min(members.limit("count").value_or(UINT64_MAX), kMaxMessagesPerCall);
+  selection.is_dry_run = members.boolean("dry_run", false);
+  SEGUE_RETURN_IF_ERROR(members.status());
+  SEGUE_RETURN_IF_ERROR(selection.filter.add(expressions));
+  if (selection.id && !expressions.empty()) return bad_request("specify either id or filter");
+  if (after.empty()) return selection;
+  const std::vector<std::string_view> parts = split(after, '.');
+  if (parts.size() != 3) return bad_request("after must be the member `next` of the last reply");
+  SEGUE_ASSIGN_OR_RETURN(partition, parse_number("after", parts[1]));
+  SEGUE_ASSIGN_OR_RETURN(position, parse_number("after", parts[2]));
+  selection.start = {parts[0] == "d", partition, position};
+  return selection;
+}
+
+/// Returns the browsed message with this id.
+Result<Matches> find_message(MessageSession& session, const std::string& queue,
+                             const std::string& id) {
+  SEGUE_ASSIGN_OR_RETURN(position,
+                         parse_number("the start of body.id", id.substr(0, id.find('-'))));
+  const ScanCursor start{.after = std::max<std::uint64_t>(position, 1) - 1};
+  QueueScan scan(session, {.queue = queue, .start = start, .page_bytes = 1});
+  SEGUE_ASSIGN_OR_RETURN(matches, scan.next(1));
+  if (matches.messages.empty() || id_of(matches, matches.messages.front()) != id)
+    return Status(Code::kNotFound, "the message is no longer in the queue");
+  return std::move(matches);
+}
+
+Status not_taken(const QueueRemover::Counts& counts) {
+  return {Code::kNotFound, counts.held > 0 ? "a consumer or another redrive holds the message"
+                                           : "the message is no longer in the queue"};
+}
+
+/// Passes the matches to `act` until the call must end. `left` returns how many it still wants.
+/// Writes the members with which the next call continues.
+Status act_on_matches(MessageSession& session, const Call& call, const Selection& selection,
+                      const std::function<std::uint64_t()>& left,
+                      const std::function<Status(Matches&)>& act, JsonWriter& json) {
+  QueueScan scan(session, {.queue = call["queue"],
+                           .filter = selection.filter,
+                           .start = selection.start.value_or(ScanCursor()),
+                           .page_bytes = kSelectionPageBytes});
+  const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
+  while (scan.has_more() && left() > 0 && std::chrono::steady_clock::now() < deadline) {
+    SEGUE_ASSIGN_OR_RETURN(matches, scan.next(left()));
+    SEGUE_RETURN_IF_ERROR(act(matches));
+  }
+  const ScanCursor next = scan.cursor();
+  json.field("next",
+             fmt::format("{}.{}.{}", next.is_in_delayed ? "d" : "r", next.partition, next.after));
+  json.field("more", scan.has_more());
+  return {};
+}
+
+/// Adds to an error what the call has done before it.
+Status with_progress(const Status& error, std::string_view verb, std::uint64_t done,
+                     std::uint64_t unknown) {
+  if (done + unknown == 0) return error;
+  return {error.code(), fmt::format("{}; messages {} before that: {}, with an unknown outcome: {}",
+                                    error.message(), verb, done, unknown)};
+}
+
+Reply redrive_one(MessageSession& session, const Call& call, const std::string& id,
+                  const MessageMover::Options& options) {
+  SEGUE_ASSIGN_OR_RETURN(matches, find_message(session, call["queue"], id));
+  const auto header = redriven(options.plan, matches.messages.front().message.header);
+  if (!header) return bad_request(kNotDeadLettered);
+  const std::string& queue = header->direct_queue();
+  MessageMover mover(session, call["queue"], options);
+  const Status moved = mover.move(std::move(matches));
+  const QueueWriter::Counts& written = mover.written();
+  if (written.unknown > 0) {
+    return bad_request(
+        fmt::format("queue {} may have received a copy, so a repeat may duplicate the message: {}",
+                    in_quotes(queue), written.first_failure.message()));
+  }
+  if (mover.removed().unknown > 0) {
+    return bad_request(fmt::format(
+        "queue {} has received a copy, but the original may remain or have been delivered",
+        in_quotes(queue)));
+  }
+  if (written.unroutable > 0) return no_such_object("queue", queue);
+  SEGUE_RETURN_IF_ERROR(written.first_failure);
+  SEGUE_RETURN_IF_ERROR(moved);
+  if (written.stored == 0) return not_taken(mover.removed());
+  JsonWriter json;
+  json.begin_object().field("moved", 1).field("queue", queue).field("rerouted", written.rerouted);
+  return ok(json.end_object());
+}
+
+Reply redrive_messages(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  Members members(body, "body");
+  members.only({"count", "to_queue", "id", "filter", "dry_run", "after"});
+  MessageMover::Options options;
+  if (const std::string to = members.text("to_queue", ""); !to.empty()) options.plan.to_queue = to;
+  const Result<Selection> selection = read_selection(members);
+  if (!selection) return selection.status();
+  if (options.plan.to_queue == call["queue"]) return bad_request("to_queue must be another queue");
+  options.dry_run = selection->is_dry_run;
+  ApiMessageSession session(call.session);
+  if (selection->id) return redrive_one(session, call, *selection->id, options);
+
+  MessageMover mover(session, call["queue"], options);
+  JsonWriter json;
+  const Status status = act_on_matches(
+      session, call, *selection,
+      [&] { return mover.may_continue() ? selection->count - mover.attempted() : 0; },
+      [&](Matches& matches) { return mover.move(std::move(matches)); }, json.begin_object());
+  const QueueWriter::Counts& written = mover.written();
+  const std::uint64_t unknown = written.unknown + mover.removed().unknown;
+  if (!status) return with_progress(status, "moved", written.stored, unknown);
+  const Result<v1::QueueDescription> source = session.describe(call["queue"]);
+  const std::uint64_t ready = source ? source->ready() : 0;
+  json.field("moved", written.stored).field("remaining", ready - std::min(ready, mover.failed()));
+  json.field("skipped", mover.failed() - written.unknown).field("held", mover.removed().held);
+  json.field("unknown", unknown).field("rerouted", written.rerouted);
+  if (mover.failed() + unknown > 0) {
+    json.field("skipped_reason", written.failed() > 0 ? written.first_failure.message()
+                                 : unknown > 0        ? "the originals may not have been removed"
+                                                      : kNotDeadLettered);
+  }
+  return ok(json.end_object());
+}
+
+Reply remove_messages(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  Members members(body, "body");
+  members.only({"count", "id", "filter", "dry_run", "after"});
+  Result<Selection> selection = read_selection(members);
+  if (!selection) return selection.status();
+  if (!selection->id && selection->filter.empty())
+    return bad_request("the filter is empty; to remove all messages, purge the queue");
+  SEGUE_RETURN_IF_ERROR(selection->filter.check_values());
+  if (!selection->start) selection->start = {.is_in_delayed = true};
+  ApiMessageSession session(call.session);
+  QueueRemover remover(session, call["queue"], selection->is_dry_run);
+  const QueueRemover::Counts& counts = remover.counts();
+  JsonWriter json;
+  json.begin_object();
+  if (selection->id) {
+    SEGUE_ASSIGN_OR_RETURN(matches, find_message(session, call["queue"], *selection->id));
+    SEGUE_RETURN_IF_ERROR(remover.purge(matches));
+    if (counts.removed == 0) return not_taken(counts);
+  } else if (const Status status = act_on_matches(
+                 session, call, *selection, [&] { return selection->count - counts.removed; },
+                 [&](Matches& matches) { return remover.purge(matches); }, json);
+             !status) {
+    return with_progress(status, "removed", counts.removed, counts.unknown);
+  }
+  json.field("removed", counts.removed).field("delayed", counts.delayed);
+  return ok(json.field("held", counts.held).field("unknown", counts.unknown).end_object());
+}
+
+}  // namespace
+
+Routes selection_routes() {
+  return {{"GET", "queues/{vhost}/{queue}/messages", browse_messages},
+          {"POST", "queues/{vhost}/{queue}/redrive", redrive_messages},
+          {"POST", "queues/{vhost}/{queue}/remove", remove_messages}};
+}
+
+}  // namespace segue::router::api

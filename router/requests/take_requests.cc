@@ -1,0 +1,93 @@
+#include "router/requests/take_requests.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "common/proto_helpers/message_state.h"
+
+namespace segue::router {
+
+namespace {
+
+Status check_taken_positions(const v1::TakeMessages& request) {
+  if (!v1::TakeMessages::Action_IsValid(request.action()))
+    return {Code::kNotImplemented, "this router does not support the action"};
+  std::uint64_t left = kMaxTakenMessages;
+  for (const v1::Range& range : request.positions()) {
+    if (range.first() > range.last() || range.last() - range.first() >= left ||
+        range.first() >> kBrowseSequenceBits != range.last() >> kBrowseSequenceBits) {
+      return {Code::kPreconditionFailed,
+              fmt::format("the positions must come from one browse, and be at most {}",
+                          kMaxTakenMessages)};
+    }
+    left -= range.last() - range.first() + 1;
+  }
+  return {};
+}
+
+}  // namespace
+
+void TakeRequests::take(const RequestContext& context, const v1::TakeMessages& request) {
+  reservations_.erase(context.session());
+  const auto queue = lookup_.usable(context, request.queue());
+  if (!queue) return context.fail(queue.status(), request.queue());
+  if (const Status valid = check_taken_positions(request); !valid)
+    return context.fail(valid, request.queue());
+  const v1::QueueDefinition* const part =
+      lookup_.catalog().state().find_queue(queue_of_lane(QueueId(request.lane())));
+  // A partition is deleted only when it is empty, so none of its messages is left to take.
+  if (part == nullptr || (part != *queue && part->partition_of() != (*queue)->id()))
+    return context.done();
+  v1::QueueRequest query;
+  query.set_queue_id(part->id());
+  *query.mutable_take_messages() = request;
+  query.mutable_take_messages()->DiscardUnknownFields();
+  const ShardRoute& route = routes_.of(*part);
+  if (request.action() == v1::TakeMessages::ACTION_RESERVE && !request.positions().empty())
+    reservations_[context.session()] = {&route, query, time_.now};
+  nodes_.send(route, std::move(query), {}, {.wait_for_node = true},
+              [context](v1::QueueReply& answer, const SharedBytes&) {
+                if (answer.has_error()) return context.fail(answer.error());
+                v1::Reply reply;
+                reply.mutable_take_messages_ok()->Swap(answer.mutable_take_messages());
+                context.reply(std::move(reply));
+              });
+}
+
+void TakeRequests::remove_one(const RequestContext& context, const v1::RemoveMessage& request) {
+  if (request.dry_run())
+    return context.fail(Code::kNotImplemented, request.queue(), "use Browse for a dry run");
+  v1::TakeMessages removal;
+  removal.set_queue(request.queue());
+  removal.set_lane(request.lane());
+  removal.set_generation(request.generation());
+  removal.set_action(v1::TakeMessages::ACTION_REMOVE);
+  v1::Range& range = *removal.add_positions();
+  range.set_first(request.position());
+  range.set_last(request.position());
+  const auto finish = [context, queue = request.queue()](v1::Reply& reply, const SharedBytes*) {
+    if (reply.has_error()) return context.fail(reply.error());
+    if (!reply.take_messages_ok().taken().empty()) return context.done();
+    context.fail(Code::kNotFound, queue, "the message is with a consumer, or has left the queue");
+  };
+  take(context.with_reply(finish), removal);
+}
+
+void TakeRequests::on_tick() {
+  for (auto at = reservations_.begin(); at != reservations_.end();) {
+    const Session* const session = sessions_.find(at->first);
+    const bool has_ended = session == nullptr || session->ended();
+    Reservation& reservation = at->second;
+    if (has_ended) reservation.query.mutable_take_messages()->clear_positions();
+    if (has_ended || time_.now >= reservation.sent_at + kReservationTime / 5) {
+      reservation.sent_at = time_.now;
+      // Ignore a failure. The reservation then expires, and the removal reports what has left.
+      nodes_.send(*reservation.route, reservation.query, {}, {},
+                  [](v1::QueueReply&, const SharedBytes&) {});
+    }
+    at = has_ended ? reservations_.erase(at) : std::next(at);
+  }
+}
+
+}  // namespace segue::router
