@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include <limits>
+#include <cstdint>
 #include <nlohmann/json.hpp>
 
 #include "cli/messages/field_values.h"
@@ -10,6 +10,8 @@
 #include "common/crypto/base64.h"
 #include "common/json/reader/json_input.h"
 #include "common/json/writer/json_output.h"
+#include "common/messages/expiry.h"
+#include "segue/v1/types.pb.h"
 
 namespace segue::cli {
 
@@ -43,6 +45,25 @@ Status read_text(std::string& to, const std::string& name, const JsonValue& valu
   return Status::ok();
 }
 
+Status read_base64(std::string& to, const std::string& name, const JsonValue& value) {
+  SEGUE_RETURN_IF_ERROR(read_text(to, name, value));
+  auto bytes = base64_decode(to);
+  if (!bytes) return wrong_line(fmt::format("\"{}\" is not valid base64", name));
+  to = *std::move(bytes);
+  return Status::ok();
+}
+
+Status read_mqtt(std::string& to, const std::string& name, const JsonValue& value) {
+  SEGUE_RETURN_IF_ERROR(read_base64(to, name, value));
+  v1::MqttProperties mqtt;
+  if (!mqtt.ParseFromString(to))
+    return wrong_line(fmt::format("\"{}\" is malformed; copy it unchanged, or omit it", name));
+  // The repetition of a retained message would reach no ordinary queue.
+  mqtt.clear_repeats_since();
+  to = mqtt.SerializeAsString();
+  return Status::ok();
+}
+
 Result<std::int64_t> read_number(const std::string& name, const JsonValue& value, std::int64_t min,
                                  std::int64_t max) {
   const auto* number = as_integer(value);
@@ -56,43 +77,38 @@ Status read_property(client::Properties& to, const std::string& name, const Json
   for (const TextProperty& text : kTexts) {
     if (text.name == name) return read_text(to.*text.member, name, value);
   }
-  constexpr std::int64_t kMaxMilliseconds = std::numeric_limits<std::int64_t>::max() / 1'000'000;
   if (name == "headers") {
     Result<client::Table> headers = table_of(value);
     if (!headers) return wrong_line("\"headers\": " + headers.status().message());
     to.headers = std::move(*headers);
     return Status::ok();
   }
-  if (name == "amqp10_encoding") {
-    SEGUE_RETURN_IF_ERROR(read_text(to.amqp10_encoding, name, value));
-    auto bytes = base64_decode(to.amqp10_encoding);
-    if (!bytes) return wrong_line("\"amqp10_encoding\" is not valid base64");
-    to.amqp10_encoding = *std::move(bytes);
-    return Status::ok();
-  }
+  if (name == "amqp_encoding") return read_base64(to.amqp_encoding, name, value);
+  if (name == "amqp10_encoding") return read_base64(to.amqp10_encoding, name, value);
+  if (name == "mqtt_encoding") return read_mqtt(to.mqtt_encoding.emplace(), name, value);
+  // Each range is the one that the broker accepts, so that every stored message can be read.
   if (name == "delivery_mode" || name == "priority") {
-    SEGUE_ASSIGN_OR_RETURN(number, read_number(name, value, 0, name == "priority" ? 255 : 2));
+    SEGUE_ASSIGN_OR_RETURN(number, read_number(name, value, 0, UINT32_MAX));
     (name == "priority" ? to.priority : to.delivery_mode) = static_cast<std::uint32_t>(number);
     return Status::ok();
   }
   if (name == "expiration_ms") {
-    const Result<std::int64_t> number = read_number(name, value, 0, kMaxMilliseconds);
+    const Result<std::int64_t> number = read_number(name, value, 0, kMaxExpirationMs);
     if (number) to.expiration = std::chrono::milliseconds(*number);
     return number.status();
   }
   if (name == "timestamp_ms") {
-    const Result<std::int64_t> number =
-        read_number(name, value, -kMaxMilliseconds, kMaxMilliseconds);
+    const Result<std::int64_t> number = read_number(name, value, INT64_MIN, INT64_MAX);
     if (number) to.timestamp = client::Timestamp(std::chrono::milliseconds(*number));
     return number.status();
   }
   if (name == "delay_ms") {
-    const Result<std::int64_t> number = read_number(name, value, 0, kMaxMilliseconds);
+    const Result<std::int64_t> number = read_number(name, value, 0, kMaxExpirationMs);
     if (number) to.delay = std::chrono::milliseconds(*number);
     return number.status();
   }
   if (name == "deliver_at_ms") {
-    const Result<std::int64_t> number = read_number(name, value, 1, kMaxMilliseconds);
+    const Result<std::int64_t> number = read_number(name, value, 1, kLatestDeliverAtMs);
     if (number) to.deliver_at = client::Timestamp(std::chrono::milliseconds(*number));
     return number.status();
   }
@@ -160,6 +176,11 @@ void write_properties(JsonWriter& json, const client::Properties& properties, De
   if (shown && properties.deliver_at) {
     json.field("deliver_at_ms", std::int64_t{properties.deliver_at->time_since_epoch().count()});
   }
+  if (!properties.amqp_encoding.empty()) {
+    json.field("amqp_encoding", base64_encode(properties.amqp_encoding));
+  }
+  if (properties.mqtt_encoding)
+    json.field("mqtt_encoding", base64_encode(*properties.mqtt_encoding));
   if (!properties.amqp10_encoding.empty()) {
     json.field("amqp10_encoding", base64_encode(properties.amqp10_encoding));
   }
@@ -232,7 +253,9 @@ std::string browsed_line(const std::string& queue, const BrowsedMessage& message
 
 std::string properties_text(const client::Properties& properties) {
   client::Properties readable = properties;
+  readable.amqp_encoding.clear();
   readable.amqp10_encoding.clear();
+  readable.mqtt_encoding.reset();
   JsonWriter json;
   write_properties(json, readable, Delay::kShown);
   return json.take();

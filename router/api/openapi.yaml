@@ -1773,6 +1773,8 @@ components:
     Table:
       description: >-
         Arguments or headers. Bytes are written as {"$bytes": BASE64}, and times as {"$timestamp_ms": N}.
+        A double that is not finite is {"$double": NAME}, with NaN, -NaN, Infinity or -Infinity as the name.
+        A table whose only key is $bytes, $timestamp_ms, $double or $table is wrapped in {"$table": TABLE}.
       type: object
     Rate:
       type: object

@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
+#include <limits>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <utility>
@@ -18,26 +20,52 @@ Status invalid_field(std::string message) {
   return Status(Code::kInvalidConfig, std::move(message));
 }
 
-// Decodes {"$bytes": ...} or {"$timestamp_ms": ...}. Returns nullopt for an ordinary object.
-std::optional<Result<v1::FieldValue>> tagged_value_of(const JsonValue::object_t& object) {
-  if (object.size() != 1 || !object.front().first.starts_with('$')) return std::nullopt;
-  const auto& [name, value] = object.front();
+// Returns true if an object whose only member has this name is a value of another type.
+bool is_type_tag(std::string_view name) {
+  return name == "$bytes" || name == "$timestamp_ms" || name == "$double" || name == "$table";
+}
+
+// Keeps the sign of a NaN, because that of .NET and of x86 arithmetic is negative.
+std::string non_finite_name(double number) {
+  return fmt::format("{}{}", std::signbit(number) ? "-" : "",
+                     std::isnan(number) ? "NaN" : "Infinity");
+}
+
+Result<v1::FieldValue> table_value_of(const JsonValue& json) {
+  SEGUE_ASSIGN_OR_RETURN(fields, fields_of(json));
   v1::FieldValue field;
-  if (name == "$bytes") {
+  field.mutable_table_value()->mutable_fields()->swap(fields);
+  return field;
+}
+
+Result<v1::FieldValue> non_finite_of(const JsonValue& json) {
+  constexpr double kNan = std::numeric_limits<double>::quiet_NaN();
+  constexpr double kInfinity = std::numeric_limits<double>::infinity();
+  for (const double number : {kNan, -kNan, kInfinity, -kInfinity}) {
+    if (json != non_finite_name(number)) continue;
+    v1::FieldValue field;
+    field.set_double_value(number);
+    return field;
+  }
+  return invalid_field(R"("$double" must be "NaN", "-NaN", "Infinity" or "-Infinity")");
+}
+
+// Requires is_type_tag(tag).
+Result<v1::FieldValue> tagged_value_of(std::string_view tag, const JsonValue& value) {
+  if (tag == "$table") return table_value_of(value);
+  if (tag == "$double") return non_finite_of(value);
+  v1::FieldValue field;
+  if (tag == "$bytes") {
     const auto* text = as_string(value);
     auto bytes = text == nullptr ? std::nullopt : base64_decode(*text);
     if (!bytes) return invalid_field("\"$bytes\" must be base64");
     field.set_bytes_value(std::move(*bytes));
     return field;
   }
-  if (name == "$timestamp_ms") {
-    const auto* number = as_integer(value);
-    if (number == nullptr) return invalid_field("\"$timestamp_ms\" must be an integer");
-    field.set_timestamp_ms(*number);
-    return field;
-  }
-  return invalid_field(
-      fmt::format("unknown type tag \"{}\"; valid tags: $bytes, $timestamp_ms", name));
+  const auto* number = as_integer(value);
+  if (number == nullptr) return invalid_field("\"$timestamp_ms\" must be an integer");
+  field.set_timestamp_ms(*number);
+  return field;
 }
 
 Result<v1::FieldValue> array_of(const JsonValue& array) {
@@ -51,12 +79,24 @@ Result<v1::FieldValue> array_of(const JsonValue& array) {
 }
 
 Result<v1::FieldValue> object_of(const JsonValue& json) {
-  if (auto tagged = tagged_value_of(json.get_ref<const JsonValue::object_t&>()))
-    return std::move(*tagged);
-  SEGUE_ASSIGN_OR_RETURN(fields, fields_of(json));
-  v1::FieldValue field;
-  field.mutable_table_value()->mutable_fields()->swap(fields);
-  return field;
+  if (json.size() == 1 && is_type_tag(json.begin().key()))
+    return tagged_value_of(json.begin().key(), json.front());
+  return table_value_of(json);
+}
+
+void write_double(JsonWriter& json, double number) {
+  if (std::isfinite(number)) {
+    json.exact(number);
+  } else {
+    json.begin_object().field("$double", non_finite_name(number)).end_object();
+  }
+}
+
+void write_nested_table(JsonWriter& json, const FieldMap& fields) {
+  const bool looks_tagged = fields.size() == 1 && is_type_tag(fields.begin()->first);
+  if (looks_tagged) json.begin_object().key("$table");
+  write_fields(json, fields);
+  if (looks_tagged) json.end_object();
 }
 
 }  // namespace
@@ -70,7 +110,7 @@ void write_field(JsonWriter& json, const v1::FieldValue& value) {
       json.value(std::int64_t{value.int_value()});
       return;
     case v1::FieldValue::kDoubleValue:
-      json.exact(value.double_value());
+      write_double(json, value.double_value());
       return;
     case v1::FieldValue::kStringValue:
       json.value(value.string_value());
@@ -83,7 +123,7 @@ void write_field(JsonWriter& json, const v1::FieldValue& value) {
       json.field("$timestamp_ms", std::int64_t{value.timestamp_ms()}).end_object();
       return;
     case v1::FieldValue::kTableValue:
-      write_fields(json, value.table_value().fields());
+      write_nested_table(json, value.table_value().fields());
       return;
     case v1::FieldValue::kArrayValue:
       json.begin_array();

@@ -11,8 +11,9 @@ namespace segue {
 
 using FieldMap = google::protobuf::Map<std::string, v1::FieldValue>;
 
-/// Writes a field value as JSON. Bytes become {"$bytes": base64} and timestamps become
-/// {"$timestamp_ms": milliseconds}.
+/// Writes a field value as JSON that field_of() reads back. Bytes become {"$bytes": base64},
+/// timestamps {"$timestamp_ms": milliseconds}, and NaN and infinities {"$double": name}. A table
+/// that would look like one of these forms is wrapped in {"$table": ...}.
 void write_field(JsonWriter& json, const v1::FieldValue& value);
 /// Writes a table with its keys sorted, so that the output is deterministic.
 void write_fields(JsonWriter& json, const FieldMap& fields);

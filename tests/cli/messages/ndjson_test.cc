@@ -2,7 +2,10 @@
 
 #include <gtest/gtest.h>
 
+#include <cmath>
+
 #include "cli/messages/field_values.h"
+#include "segue/v1/types.pb.h"
 
 namespace segue::cli {
 namespace {
@@ -77,6 +80,23 @@ TEST(Ndjson, WritesTextBodiesAsText) {
       "\"delivery_count\":0,\"payload\":\"hi \\\"you\\\"\",\"payload_encoding\":\"string\"}\n");
 }
 
+TEST(Ndjson, TagsOnlyValuesThatWouldBeMisread) {
+  EXPECT_EQ(value_json(client::Table{{"$oid", "65a1"}}), R"({"$oid":"65a1"})");
+  EXPECT_EQ(value_json(client::Table{{"$bytes", 1}}), R"({"$table":{"$bytes":1}})");
+  EXPECT_EQ(value_json(client::Array{2.0, -HUGE_VAL, std::nan("")}),
+            R"([2.0,{"$double":"-Infinity"},{"$double":"NaN"}])");
+}
+
+TEST(Ndjson, PublishesARepeatedRetainedMessageAsAnOrdinaryOne) {
+  v1::MqttProperties mqtt;
+  mqtt.set_repeats_since(7);
+  client::Properties properties;
+  properties.mqtt_encoding = mqtt.SerializeAsString();
+  const auto message = parse_message(message_line("q", {"", "q", "b", false, 0}, properties), {});
+  ASSERT_TRUE(message.is_ok()) << message.status().message();
+  EXPECT_EQ(message->header.properties.mqtt_encoding, "");
+}
+
 TEST(Ndjson, NamesInvalidMember) {
   EXPECT_NE(line_error("[]").find("expected an object"), std::string::npos);
   EXPECT_NE(line_error("{}").find("\"payload\""), std::string::npos);
@@ -90,8 +110,9 @@ TEST(Ndjson, NamesInvalidMember) {
             std::string::npos);
   EXPECT_NE(line_error(R"({"payload": "", "mandatory": 1})").find("true or false"),
             std::string::npos);
-  EXPECT_NE(line_error(R"({"payload": "", "properties": {"priority": 256}})").find("0 to 255"),
-            std::string::npos);
+  EXPECT_NE(
+      line_error(R"({"payload": "", "properties": {"priority": -1}})").find("0 to 4294967295"),
+      std::string::npos);
   EXPECT_NE(
       line_error(R"({"payload": "", "properties": {"expiration_ms": -1}})").find("expiration_ms"),
       std::string::npos);
@@ -103,6 +124,12 @@ TEST(Ndjson, NamesInvalidMember) {
   EXPECT_NE(line_error(R"({"payload": "", "properties": {"headers": {"a": {"$bytes": 1}}}})")
                 .find("\"a\": \"$bytes\" must be base64"),
             std::string::npos);
+  for (const std::string member :
+       {R"("headers": {"a": {"$double": "1"}})", R"("headers": {"a": {"$table": 1}})",
+        R"("amqp_encoding": "?")", R"("mqtt_encoding": "/w==")"}) {
+    EXPECT_TRUE(line_error(R"({"payload": "", "properties": {)" + member + "}}")
+                    .starts_with(member.substr(0, member.find(':'))));
+  }
 }
 
 TEST(Assignment, TypesValues) {
