@@ -34,12 +34,13 @@ constexpr const char* kConsumeDescription =
     "--count takes exactly N messages and overrides --no-ack. Exit code 0 then means that all "
     "acknowledgements are durable. After a lost connection the command reconnects, counts "
     "redelivered messages again, and exits with 75 if any acknowledgement is unconfirmed.\n\n"
+    "A message is acknowledged before the reader of a pipe has handled it, and before a file is "
+    "synced. To keep the messages, use `segue move` or `segue export`.\n\n"
     "A stream keeps its messages. Without --from, only new ones are written.\n\n"
     "Examples:\n"
     "  segue consume orders\n"
-    "  segue consume lines --count 100 > copy\n"
-    "  segue consume images --count 1 --raw > image.png\n"
-    "  segue consume orders --until-empty --ndjson | jq .payload\n"
+    "  segue consume orders --count 100\n"
+    "  segue consume orders --until-empty --ndjson\n"
     "  segue consume events --from 1h --until-empty    # replays a stream\n"
     "  segue consume orders --count 10 --idle 5s    # exits with 3 if fewer arrive\n";
 

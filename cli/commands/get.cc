@@ -16,7 +16,7 @@ constexpr const char* kGetDescription =
     "Exits with 3 if no message is ready.\n\n"
     "Examples:\n"
     "  segue get orders\n"
-    "  segue get images --raw > image.png\n"
+    "  segue get images --requeue --raw > image.png\n"
     "  segue get orders --requeue --ndjson    # print the first message and put it back\n";
 
 class GetCommand final : public SessionCommand {

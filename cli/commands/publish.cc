@@ -32,13 +32,14 @@ constexpr const char* kPublishDescription =
     R"(  {"payload": "text", "routing_key": "a.b", "properties": {"headers": {"n": 1}}})"
     "\nFor a binary payload, set payload_encoding to base64. --queue, --exchange and --routing-key "
     "override the JSON fields. The command stops at the first invalid line with exit code 64; "
-    "earlier lines are published.\n\n"
+    "earlier lines are published. To move messages between queues, use `segue move`, which removes "
+    "a message only after its copy is stored.\n\n"
     "Examples:\n"
     "  segue publish --queue orders --body 'hello'\n"
     "  segue publish --queue lines --lines < orders.txt\n"
     "  segue publish --queue reminders --body 'call back' --delay 2h\n"
     "  segue publish --exchange amq.topic --routing-key order.eu.created --body '{}' --confirm\n"
-    "  segue consume old --until-empty --ndjson | segue publish --ndjson --queue new\n";
+    "  segue publish --queue orders --ndjson orders.ndjson\n";
 
 class PublishCommand final : public SessionCommand {
  public:
