@@ -42,7 +42,7 @@ def stored_records(cluster, vhost="%2F"):
 def test_another_router_publishes_the_will_once(broker, name, how, returns):
     with connect(broker, router="r2") as watcher:
         watcher.subscribe(f"{name}/+", qos=1)
-        vanish(broker, {f"{name}/first": 2, f"{name}/back": 3, f"{name}/last": 4})
+        vanish(broker, {f"{name}/first": 2, f"{name}/back": 600, f"{name}/last": 4})
         broker.stop("r1", how)
         if returns:
             broker.start("r1")
@@ -109,12 +109,16 @@ def test_an_adopted_will_has_only_the_rights_of_its_user_or_token(make_cluster):
         for user in "ann", "bob":
             cluster.api("PUT", f"users/{user}", {"password": user, "tags": ""})
             cluster.api("PUT", f"permissions/%2F/{user}", rights)
-            vanish(cluster, {user: 3}, user=user, password=user)
         token = provider.token("segue.configure:*/* segue.read:*/* segue.write:*/amq.topic/allowed")
         vanish(cluster, {"forbidden": 3, "allowed": 4}, user="any", password=token)
+        vanish(cluster, {"ann": 3}, user="ann", password="ann")
+        # The deletion closes bob's connection, so his will cannot become due before it.
+        bob = keep(cluster, "bob", will=Will("bob", "offline", 1, True, will_delay=3), user="bob", password="bob")
+        cluster.api("DELETE", "users/bob")
+        bob.wait_closed()
+        eventually(lambda: connection_count(cluster, "r1") == 0)
         cluster.kill("r1")
         cluster.start("r1")
-        cluster.api("DELETE", "users/bob")
         eventually(lambda: stored_records(cluster) == 0)
         assert set(retained(cluster, "#", **administrator)) == {"ann", "allowed"}
         provider.shutdown()

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from pika import spec
 
-from cluster import TIMEOUT, eventually, running_cluster
+from cluster import TIMEOUT, eventually, fetch, running_cluster
 from queue_helpers import bodies, cluster_for, interrupt, open_channel, pending, publish, refusal, status, take
 
 pytestmark = pytest.mark.slow
@@ -164,7 +164,8 @@ def test_simultaneous_redrives_make_one_copy_of_each_message(broker):
     ids = [item["id"] for item in browse(broker, dead)]
 
     def redrive(body):
-        response = broker.api("POST", f"queues/%2F/{dead}/redrive", body, status=(200, 404))
+        response = fetch(broker.address(), "POST", f"/api/queues/%2F/{dead}/redrive", body)
+        assert response.status in (200, 404)
         return response.json.get("moved", 0)
 
     with ThreadPoolExecutor(4) as pool:
