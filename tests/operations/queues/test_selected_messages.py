@@ -110,7 +110,7 @@ def test_a_purge_reaches_paused_retried_and_delayed_messages(broker):
         worker.send(spec.Basic.Nack(message.method.delivery_tag, requeue=True))
     eventually(lambda: [item["state"] for item in browse(broker, queue)[:2]] == ["backoff"] * 2)
     for customer in "c0", "c1":
-        broker.segue("publish", "--queue", queue, "--header", f"customer={customer}", "--delay", "1h", "later")
+        broker.segue("publish", "--queue", queue, "--header", f"customer={customer}", "--delay", "1h", stdin="later")
 
     purge = "queue", "purge", queue, "--filter", "key=c0"
     assert broker.segue(*purge, "--dry-run") == f"5 messages would be purged from {queue}, including 1 delayed\n"
@@ -144,7 +144,7 @@ def test_a_redrive_restores_the_route_and_is_not_deduplicated(broker):
         broker.api("POST", f"bindings/%2F/e/amq.topic/q/{bound}", {"routing_key": f"{queue}.*"})
     for customer in "ab":
         broker.segue("publish", "-e", "amq.topic", "-k", f"{queue}.{customer}", "--header",
-                     f"x-deduplication-id={customer}", customer)
+                     f"x-deduplication-id={customer}", stdin=customer)
 
     def seen():
         return [(item["exchange"], item["routing_key"], item["properties"]) for item in browse(broker, queue)]
@@ -195,8 +195,8 @@ def test_a_move_ends_although_its_messages_keep_returning(broker):
 
 def test_a_move_empties_the_partitions_of_a_resize(broker):
     queue, target = filled(broker, 100, partitions=4, **BY_CUSTOMER), declare(broker)
-    broker.segue("queue", "declare", queue, "--update", "--arg", "x-partitions=2", "--arg", "x-message-groups=true",
-                 "--arg", "x-key-source=header:customer")
+    broker.segue("queue", "declare", queue, "--update", "-a", "x-partitions=2", "-a", "x-message-groups=true",
+                 "-a", "x-key-source=header:customer")
     publish(broker, queue, orders(200)[100:], lambda body: {"headers": {"customer": body[:2].decode()}})
     assert run(broker, "move", queue, "--to-queue", target, "--rate", "50")["moved"] == 200
     assert by_customer(contents(broker, target)) == by_customer(orders(200))
