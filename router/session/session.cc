@@ -40,6 +40,7 @@ SharedBytes Session::charge(const SharedBytes& bodies) {
 
 void Session::send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) {
   wake();
+  if (frame.has_reply() && frame.reply().get_ok().found()) ++delivered_;
   if (ended_) return;
   if (body == nullptr || !is_one_large_body(*body)) return check_sent(output_->send(frame, body));
   if (reply_bodies_ == nullptr) reply_bodies_ = std::make_unique<MemoryAccount>();
