@@ -7,6 +7,7 @@
 #include "common/catalog/limits.h"
 #include "common/catalog/users.h"
 #include "common/definitions/definitions_export.h"
+#include "common/definitions/import_changes.h"
 #include "common/definitions/import_notes.h"
 #include "common/definitions/import_plan.h"
 #include "common/json/objects/object_json.h"
@@ -106,6 +107,18 @@ Status keep_settings(ApiSession& session, DefinedObject& object) {
   });
 }
 
+/// Makes `object` belong to `vhost`, whichever virtual host the document has named.
+void move_to_vhost(DefinedObject& object, const std::string& vhost) {
+  object.vhost = vhost;
+  v1::CatalogOperation& operation = object.operation;
+  if (operation.has_declare_exchange())
+    operation.mutable_declare_exchange()->mutable_exchange()->set_vhost(vhost);
+  if (operation.has_declare_queue())
+    operation.mutable_declare_queue()->mutable_queue()->set_vhost(vhost);
+  if (operation.has_bind()) operation.mutable_bind()->set_vhost(vhost);
+  if (operation.has_set_policy()) operation.mutable_set_policy()->set_vhost(vhost);
+}
+
 /// Creates `objects`, which have the same kind and virtual host. Returns the first refusal.
 Status create_objects(ApiSession& session, std::span<const DefinedObject> objects) {
   const DefinedObject& first = objects.front();
@@ -137,9 +150,9 @@ Status check_complete(const std::vector<DefinitionNote>& notes) {
       note->object, note->text));
 }
 
-/// Writes the member "refusals", with the objects that the cluster would refuse.
-Status write_refusals(Call& call, const std::vector<DefinedObject>& objects, JsonWriter& json) {
-  constexpr std::size_t kBytesPerObject = 2048;  // an estimate, for its two copies
+/// Writes the members "refusals", "changes" and "created", which describe what an import would do.
+Status write_preview(Call& call, const std::vector<DefinedObject>& objects, JsonWriter& json) {
+  constexpr std::size_t kBytesPerObject = 3072;  // an estimate, for its three copies
   Definitions current;
   SEGUE_RETURN_IF_ERROR(collect_vhosts(call.session, current));
   SEGUE_RETURN_IF_ERROR(collect_users(call.session, current));
@@ -153,13 +166,29 @@ Status write_refusals(Call& call, const std::vector<DefinedObject>& objects, Jso
   };
   SEGUE_RETURN_IF_ERROR(in_each_vhost(call, collect));
   TrialCatalog trial(current);
+  const CatalogState existing = catalog_of(current);
+  JsonWriter changes;
+  std::uint64_t created = 0;
   json.key("refusals").begin_array();
   for (const DefinedObject& object : objects) {
     const Status status = trial.apply(object.operation);
-    if (!status)
+    if (!status) {
       json.begin_object().field("object", object.text).field("text", status.message()).end_object();
+      continue;
+    }
+    const ImportChange change = import_change(object, existing);
+    const v1::CatalogOperation& operation = object.operation;
+    if (change.creates && (operation.has_declare_queue() || operation.has_declare_exchange() ||
+                           operation.has_bind())) {
+      ++created;
+    } else if (!change.none()) {
+      changes.begin_object().field("object", object.text).field("creates", change.creates);
+      changes.field("settings", change.settings).field("password", change.password);
+      changes.field("may_remove_messages", change.may_remove_messages).end_object();
+    }
   }
-  json.end_array();
+  json.end_array().key("changes").begin_array().raw(changes.take()).end_array();
+  json.field("created", created);
   return {};
 }
 
@@ -181,11 +210,11 @@ Reply import_definitions(Call& call) {
       return (object.operation.has_declare_vhost() && object.vhost != options.vhost) ||
              object.operation.has_set_user() || object.operation.has_set_permission();
     });
-    for (DefinedObject& object : objects) object.vhost = options.vhost;
+    for (DefinedObject& object : objects) move_to_vhost(object, options.vhost);
   }
   for (DefinedObject& object : objects) SEGUE_RETURN_IF_ERROR(keep_settings(call.session, object));
   if (call.flag("dry_run")) {
-    SEGUE_RETURN_IF_ERROR(write_refusals(call, objects, report));
+    SEGUE_RETURN_IF_ERROR(write_preview(call, objects, report));
     return ok(report.end_object());
   }
   if (!call.flag("skip_unsupported")) SEGUE_RETURN_IF_ERROR(check_complete(read.notes));

@@ -1,0 +1,29 @@
+#pragma once
+
+#include <string>
+
+#include "common/definitions/definitions.h"
+
+namespace segue {
+
+/// The effect of importing one object through the HTTP API, which replaces passwords and labels,
+/// and keeps the limits that a document omits.
+struct ImportChange {
+  bool creates = false;
+  /// The changed settings of an existing object, such as "max-length is 200, wanted 100".
+  /// For a new policy or permission, its settings.
+  std::string settings{};
+  /// True if the document's password replaces a different one. Hashes are salted, so two hashes of
+  /// one password count as different.
+  bool password = false;
+  /// True if a limit or a TTL changes, or may apply to other queues than before.
+  bool may_remove_messages = false;
+
+  bool none() const { return !creates && settings.empty() && !password; }
+};
+
+/// Compares `object` with the one in `current`. Requires that the operation of a virtual host
+/// includes the settings that it keeps.
+ImportChange import_change(DefinedObject object, const CatalogState& current);
+
+}  // namespace segue
