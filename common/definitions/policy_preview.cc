@@ -4,7 +4,9 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <map>
+#include <optional>
 
 #include "common/base/clock.h"
 #include "common/json/reader/field_json.h"
@@ -54,6 +56,52 @@ std::vector<std::string> changed_settings(const v1::QueueDefinition& queue,
   return changes;
 }
 
+struct LengthLimits {
+  std::optional<std::int64_t> messages, bytes;
+};
+using LimitsByQueue = std::map<std::string, LengthLimits>;
+
+/// Returns the limits at which a queue with these effective settings drops its oldest messages.
+LengthLimits dropping_limits(const v1::QueueDefinition& queue) {
+  const std::string overflow = text_of(queue, kOverflow);
+  if (overflow == kRejectPublish || overflow == kRejectPublishDlx) return {};
+  return {number_of(queue, kMaxLength), number_of(queue, kMaxLengthBytes)};
+}
+
+/// Returns the number of ready messages above `limits`, assuming bodies of equal size.
+std::uint64_t excess_messages(const v1::QueueDescription& queue, const LengthLimits& limits) {
+  double room = limits.messages.value_or(INT64_MAX);
+  if (limits.bytes && queue.ready_bytes() > 0)
+    room = std::min(room, std::floor(1.0 * *limits.bytes * queue.ready() / queue.ready_bytes()));
+  const auto excess = [&](std::uint64_t ready) {
+    return static_cast<std::uint64_t>(std::max(0.0, ready - room));
+  };
+  if (queue.partitions().empty()) return excess(queue.ready());
+  std::uint64_t sum = 0;  // The limits apply to each partition.
+  for (const auto& partition : queue.partitions()) sum += excess(partition.ready());
+  return sum;
+}
+
+Status count_dropped(RequestSender& session, const LimitsByQueue& limits, PolicyPreview& preview) {
+  constexpr int kNamesPerRequest = 250;
+  const auto count = [&](const v1::QueueDescription& queue) {
+    if (!queue.available()) ++preview.uncounted;
+    const std::uint64_t dropped = excess_messages(queue, limits.at(queue.name()));
+    preview.dropped += dropped;
+    const auto listed =
+        std::ranges::find(preview.changes, queue.name(), &PolicyPreview::Change::queue);
+    if (listed != preview.changes.end()) listed->dropped = dropped;
+    return Status();
+  };
+  for (auto next = limits.begin(); next != limits.end();) {
+    v1::ListQueues filter;
+    for (; next != limits.end() && filter.names_size() < kNamesPerRequest; ++next)
+      filter.add_names(next->first);
+    SEGUE_RETURN_IF_ERROR(each_queue(session, std::move(filter), count));
+  }
+  return {};
+}
+
 }  // namespace
 
 std::string PolicyPreview::json() const {
@@ -62,12 +110,15 @@ std::string PolicyPreview::json() const {
       .field("matched", matched)
       .field("changed", changed)
       .field("overridden", overridden)
+      .field("dropped", dropped)
+      .field("uncounted", uncounted)
       .field("complete", complete);
   out.key("queues").begin_array();
   for (const Change& change : changes)
     out.begin_object()
         .field("name", change.queue)
         .array_field("changes", change.settings)
+        .field("dropped", change.dropped)
         .end_object();
   out.end_array().key("overridden_queues").begin_array();
   for (const Override& one : overrides)
@@ -90,7 +141,8 @@ Status preview_policy(RequestSender& session, v1::PolicyDefinition policy, Polic
   policies[2].set(policy);
   const SystemClock clock;
   Duration spent{};
-  return each_queue(session, queue_definitions(), [&](const v1::QueueDescription& described) {
+  LimitsByQueue limits;
+  const auto examine = [&](const v1::QueueDescription& described) {
     preview.complete = spent < kMaxPreviewTime;
     if (!preview.complete) return Status();
     const TimePoint start = clock.now();
@@ -110,12 +162,16 @@ Status preview_policy(RequestSender& session, v1::PolicyDefinition policy, Polic
     }
     if (matches[0].policies != matches[1].policies) {
       std::vector<std::string> settings = changed_settings(queue, matches);
+      const LengthLimits after = dropping_limits(with_policies(queue, matches[1]));
+      if (!settings.empty() && (after.messages || after.bytes)) limits[queue.name()] = after;
       if (!settings.empty() && preview.changed++ < kMaxPreviewedQueues)
         preview.changes.push_back({queue.name(), std::move(settings)});
     }
     spent += clock.now() - start;
     return Status();
-  });
+  };
+  SEGUE_RETURN_IF_ERROR(each_queue(session, queue_definitions(), examine));
+  return count_dropped(session, limits, preview);
 }
 
 }  // namespace segue
