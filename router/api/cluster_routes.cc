@@ -6,6 +6,7 @@
 #include "common/routing/exchange_router.h"
 #include "common/text/enum_text.h"
 #include "router/api/listing.h"
+#include "router/api/own_totals.h"
 #include "router/api/routes.h"
 
 namespace segue::router::api {
@@ -15,23 +16,14 @@ namespace {
 /// Adds up the message counts and traffic of the nodes that are reachable.
 v1::NodeDescription cluster_totals(const v1::ClusterStatusOk& status) {
   v1::NodeDescription sum;
-  v1::Traffic& traffic = *sum.mutable_traffic();
   for (const v1::NodeDescription& node : status.nodes()) {
     sum.set_ready(sum.ready() + node.ready());
     sum.set_unacked(sum.unacked() + node.unacked());
     sum.set_consumers(sum.consumers() + node.consumers());
-    traffic.set_published(traffic.published() + node.client_publishes().published());
-    traffic.set_delivered(traffic.delivered() + node.traffic().delivered());
-    traffic.set_acked(traffic.acked() + node.traffic().acked());
-    traffic.set_redelivered(traffic.redelivered() + node.traffic().redelivered());
-    traffic.set_rejected(traffic.rejected() + node.traffic().rejected());
-    traffic.set_discarded(traffic.discarded() + node.traffic().discarded());
-    traffic.set_redeliver_rate(traffic.redeliver_rate() + node.traffic().redeliver_rate());
-    traffic.set_reject_rate(traffic.reject_rate() + node.traffic().reject_rate());
-    traffic.set_discard_rate(traffic.discard_rate() + node.traffic().discard_rate());
-    traffic.set_publish_rate(traffic.publish_rate() + node.client_publishes().publish_rate());
-    traffic.set_deliver_rate(traffic.deliver_rate() + node.traffic().deliver_rate());
-    traffic.set_ack_rate(traffic.ack_rate() + node.traffic().ack_rate());
+    v1::Traffic traffic = node.traffic();
+    traffic.set_published(node.client_publishes().published());
+    traffic.set_publish_rate(node.client_publishes().publish_rate());
+    add_traffic(traffic, *sum.mutable_traffic());
   }
   return sum;
 }
@@ -54,6 +46,8 @@ Reply get_overview(Call& call) {
     detailed.mutable_routers()->Swap(status.mutable_routers());
     status = std::move(detailed);
   }
+  const std::vector<Alarm> alarms = alarms_of(status);
+  SEGUE_RETURN_IF_ERROR(keep_own_totals(call, status));
   std::uint64_t connections = 0;
   std::uint64_t channels = 0;
   std::uint64_t stalled_consumers = 0;
@@ -92,7 +86,7 @@ Reply get_overview(Call& call) {
   json.end_array();
   write_message_stats(json, totals.traffic());
   json.field("under_replicated_shards", under_replicated_shards(status).size());
-  write_alarms(json, alarms_of(status));
+  write_alarms(json, alarms);
   write_members(json, call, status);
   return single(call, {}, [&](const AddRow& add) { return add("", json.end_object().take()); });
 }
@@ -104,6 +98,7 @@ Reply get_cluster_name(Call& call) {
 
 Status add_nodes(Call& call, const AddRow& add) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+  SEGUE_RETURN_IF_ERROR(keep_own_totals(call, status));
   for (const v1::NodeDescription& node : status.nodes()) {
     SEGUE_RETURN_IF_ERROR(add(node.id(), node_json(node, status)));
   }
@@ -125,6 +120,7 @@ Result<v1::NodeDescription> node_in_path(const Call& call, const v1::ClusterStat
 
 Reply get_node(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+  SEGUE_RETURN_IF_ERROR(keep_own_totals(call, status));
   SEGUE_ASSIGN_OR_RETURN(node, node_in_path(call, status));
   return single(call, {},
                 [&](const AddRow& add) { return add(node.id(), node_json(node, status)); });
@@ -157,6 +153,7 @@ Reply drain_node(Call& call, bool drains) {
 
 Status add_routers(Call& call, const AddRow& add) {
   SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call, /*all_routers=*/true));
+  SEGUE_RETURN_IF_ERROR(keep_own_totals(call, status));
   for (const v1::RouterDescription& router : status.routers()) {
     SEGUE_RETURN_IF_ERROR(add(router.id(), router_json(router)));
   }

@@ -1,6 +1,7 @@
 #include "common/json/objects/monitoring_json.h"
 #include "common/json/reader/json_members.h"
 #include "router/api/listing.h"
+#include "router/api/own_totals.h"
 #include "router/api/routes.h"
 
 namespace segue::router::api {
@@ -25,6 +26,8 @@ Result<v1::HistoryOk> read_history(Call& call, bool only_events) {
 
 Reply get_history(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(history, read_history(call, /*only_events=*/false));
+  // The points of the cluster and of a node include every virtual host.
+  if (!call.has("queue") && !may_monitor(call)) history.clear_points();
   return http::Response{200, history_json(history)};
 }
 

@@ -25,6 +25,8 @@ paths:
       description: >-
         The totals omit nodes that are down. A publish counts once, however many queues it reaches.
         Connections and channels cover all routers. Listeners are those of the answering router.
+        A user without the tag `monitoring` or `administrator` gets only the counts of their own virtual hosts and
+        connections, also for nodes and routers. A publish then counts once for each queue.
       parameters:
         - name: members
           in: query
@@ -251,7 +253,9 @@ paths:
   /history:
     get:
       summary: Get the cluster's history
-      description: Returns 503 if no node answers.
+      description: >-
+        Returns 503 if no node answers. Only administrators and monitoring users get the points of the cluster or of a
+        node.
       parameters: &with_seconds
         - {$ref: "#/components/parameters/seconds"}
       responses:
@@ -348,8 +352,12 @@ paths:
       summary: List the queues of all virtual hosts
       description: >-
         Returns 503 if the result depends on a queue whose node is down, unless `allow_down` is set. Sorting by a
-        statistic queries every queue.
+        statistic, or selecting by state or policy, queries every queue.
       parameters: &list_allow_down
+        - {name: node, in: query, schema: {type: string}, description: "Only the queues with a part on this node."}
+        - {name: state, in: query, schema: {enum: [running, down]}, description: "`down` needs `allow_down`."}
+        - {name: policy, in: query, schema: {type: string}, description: "Only the queues whose `policy` is this one."}
+        - {name: operator_policy, in: query, schema: {type: string}, description: "Like `policy`."}
         - {$ref: "#/components/parameters/name"}
         - {$ref: "#/components/parameters/use_regex"}
         - {$ref: "#/components/parameters/sort"}
@@ -1204,8 +1212,8 @@ paths:
       description: Stops at the first object that is refused. Repeating an import is safe.
       parameters: &with_skip_unsupported
         - {$ref: "#/components/parameters/skip_unsupported"}
-        - {name: dry_run, in: query, schema: {type: boolean}, description: "Only lists what is adapted or left out."}
-        - {name: report, in: query, schema: {type: boolean}, description: "Imports, and returns that list."}
+        - {name: dry_run, in: query, schema: {type: boolean}, description: "Only lists what would change or be left out."}
+        - {name: report, in: query, schema: {type: boolean}, description: "Imports, and returns the notes."}
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Definitions"}}}}
       responses:
         "200": {$ref: "#/components/responses/ImportReport"}
@@ -2401,6 +2409,18 @@ components:
       properties:
         notes: {type: array, items: {type: object, description: "Has object, text and left_out."}}
         refusals: {type: array, items: {type: object, description: "Only in a dry run. Has object and text."}}
+        created: {type: integer, description: "Only in a dry run. The new queues, exchanges and bindings."}
+        changes:
+          type: array
+          description: Only in a dry run. Every other object that would be created or changed.
+          items:
+            type: object
+            properties:
+              object: {type: string}
+              creates: {type: boolean}
+              settings: {type: string, description: "For example `max-length is 200, wanted 100`."}
+              password: {type: boolean, description: "True if the user's password would be replaced."}
+              may_remove_messages: {type: boolean, description: "True if a limit or TTL may change for a queue."}
     Policy:
       type: object
       required: [pattern, definition]
@@ -2418,6 +2438,10 @@ components:
         matched: {type: integer, description: "The queues to which the policy would apply."}
         changed: {type: integer, description: "The queues whose effective settings would change."}
         overridden: {type: integer, description: "The queues that match, but keep a policy of higher precedence."}
+        dropped:
+          type: integer
+          description: The ready messages that length limits would remove at once. An estimate for a limit in bytes.
+        uncounted: {type: integer, description: "The unavailable queues, which `dropped` omits."}
         complete: {type: boolean, description: "False if there was no time to examine all queues."}
         queues:
           type: array
@@ -2427,6 +2451,7 @@ components:
             properties:
               name: {type: string}
               changes: {type: array, items: {type: string, description: "For example `max-length: none -> 1000`."}}
+              dropped: {type: integer}
         overridden_queues:
           type: array
           description: The first 100 overridden queues.

@@ -18,9 +18,6 @@ namespace {
 
 using Queue = v1::QueueDescription;
 
-// Small steps keep the event loops of the router and the nodes responsive.
-constexpr std::size_t kQueuesPerRequest = 250;
-
 /// A queue's place in a sorted list. Only the requested page is fetched and rendered in full.
 struct QueueEntry {
   double number = 0;
@@ -74,6 +71,31 @@ Status check_available(const Call& call, const Queue& queue) {
                             in_quotes(queue.name()), in_quotes(queue.node())));
 }
 
+/// The query parameters that select queues by something other than their names.
+struct QueueSelection {
+  explicit QueueSelection(const Call& call)
+      : node(call.query("node")),
+        state(call.query("state")),
+        policy(call.query("policy")),
+        operator_policy(call.query("operator_policy")) {}
+
+  /// Returns true if only the queue's node knows whether it matches.
+  bool needs_nodes() const { return !state.empty() || !policy.empty() || !operator_policy.empty(); }
+
+  bool matches(const Queue& queue) const {
+    const auto allows = [](const std::string& wanted, std::string_view value) {
+      return wanted.empty() || wanted == value;
+    };
+    return (allows(node, queue.node()) ||
+            std::ranges::count(queue.partitions(), node, &v1::PartitionDescription::node) > 0) &&
+           allows(state, queue.available() ? "running" : "down") &&
+           allows(policy, queue.policies().policy()) &&
+           allows(operator_policy, queue.policies().operator_policy());
+  }
+
+  std::string node, state, policy, operator_policy;
+};
+
 /// Fetches and renders the queues, in order. Omits those that were deleted in the meantime.
 Result<std::vector<std::string>> render_queues(Call& call, const ListOptions& options,
                                                std::span<const QueueEntry> entries) {
@@ -113,8 +135,11 @@ Reply list_queues(Call& call) {
   if (!by_text && !numeric_field({}, sort)) {
     return bad_request(fmt::format("queues cannot be sorted by {}", in_quotes(sort)));
   }
+  const QueueSelection selection(call);
+  if (!selection.state.empty() && selection.state != "running" && selection.state != "down")
+    return bad_request("state must be 'running' or 'down'");
   v1::ListQueues filter;
-  filter.set_names_only(!is_statistic(sort));
+  filter.set_names_only(!is_statistic(sort) && !selection.needs_nodes());
   filter.set_limit(filter.names_only() ? 0 : kQueuesPerRequest);
   std::vector<QueueEntry> entries;
   std::size_t total = 0;
@@ -123,6 +148,7 @@ Reply list_queues(Call& call) {
     const Result<bool> matches = options.matches(queue.name());
     if (!matches || !*matches) return matches.status();
     if (!filter.names_only()) SEGUE_RETURN_IF_ERROR(check_available(call, queue));
+    if (!selection.matches(queue)) return Status();
     entries.push_back({by_text ? 0 : *numeric_field(queue, sort),
                        sort == "name"   ? queue.name()
                        : sort == "node" ? queue.node()

@@ -39,6 +39,9 @@ Routes mqtt_routes();
 
 // ---- helpers for their handlers
 
+/// The page size for queue statistics. Small steps keep the router and the nodes responsive.
+inline constexpr std::size_t kQueuesPerRequest = 250;
+
 /// Returns the path's {exchange}. Paths call the default exchange "amq.default".
 inline std::string exchange_in_path(const Call& call) {
   return call["exchange"] == "amq.default" ? "" : call["exchange"];

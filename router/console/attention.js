@@ -39,6 +39,9 @@ export const attentionTable = ({items, total_count: total, unavailable, partial}
     h('footer.pager', h('span.muted',
       total === 0 && 'No queue needs attention. ',
       total > items.length && `The ${count(items.length)} most urgent of ${count(total)}. `,
-      unavailable > 0 && `${plural(unavailable, 'unavailable queue')} could not be checked. `,
+      unavailable > 0 && [
+        h('a', {href: '#/queues?state=down'}, plural(unavailable, 'unavailable queue')),
+        ' could not be checked. ',
+      ],
       partial && 'The check was incomplete, so more queues may need attention.')),
 ];

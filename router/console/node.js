@@ -6,9 +6,10 @@ import {nodeState} from './cluster.js';
 import {act, openForm} from './dialog.js';
 import {h} from './dom.js';
 import {bytes, count, duration, plural} from './format.js';
+import {nodeQueues} from './queues.js';
 import {LiveSamples} from './samples.js';
-import {session} from './session.js';
-import {button, header, loaded, tile} from './widgets.js';
+import {session, totalsInterval} from './session.js';
+import {button, card, header, loaded, tile} from './widgets.js';
 
 const drain = (url, node) => openForm({
   title: 'Drain this node?',
@@ -31,8 +32,9 @@ const cancelDrain = (url, node) => act(async () => {
 export function nodePage(scope, name) {
   const url = path`nodes/${name}`;
   const live = new LiveSamples();
-  const poll = scope.poll(url, 5, (node) => live.add(node));
+  const poll = scope.poll(url, (node) => totalsInterval(node?.queues), (node) => live.add(node));
   const charts = historyCharts(scope, `${url}/history`, live, RESOURCES);
+  const queues = nodeQueues(scope, name);
   const state = () =>
     nodeState(session.overview.data?.nodes.find((node) => node.name === name) ?? poll.data);
   return () => [
@@ -47,6 +49,7 @@ export function nodePage(scope, name) {
         tile('Memory', bytes(node.mem_used), node.mem_limit > 0 && `of ${bytes(node.mem_limit)}`),
         tile('Free disk', bytes(node.disk_free)),
         tile('Uptime', duration(node.uptime))),
+      card('Queues', null, queues()),
       charts(),
     ]),
   ];

@@ -5,7 +5,7 @@ import {historyCharts} from './charts.js';
 import {nodeState} from './cluster.js';
 import {h} from './dom.js';
 import {bytes, count, duration, plural, rate, rateOf, sentence} from './format.js';
-import {session} from './session.js';
+import {hasRole, session} from './session.js';
 import {number, table, text} from './table.js';
 import {badge, banner, card, header, loaded, meter, nodeLink, tile} from './widgets.js';
 
@@ -81,7 +81,8 @@ export function overviewPage(scope) {
   return () => {
     const {data} = session.overview;
     return [
-      header('Overview', data && `Segue ${data.product_version}, router ${data.node}`,
+      header('Overview', data && `Segue ${data.product_version}, router ${data.node}` +
+          (hasRole('monitoring') ? '' : '. The counts cover only your virtual hosts.'),
         data && health(data)),
       loaded(session.overview, (overview) => [
         totals(overview),

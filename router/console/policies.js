@@ -11,6 +11,7 @@ import {button, card, chips, header, rowButton} from './widgets.js';
 
 const ORDINARY = {
   url: 'policies',
+  field: 'policy',
   noun: 'policy',
   plural: 'policies',
   hint: 'Add a policy to set limits or dead-lettering for many queues at once.',
@@ -21,6 +22,7 @@ const ORDINARY = {
 const OPERATOR = {
   ...ORDINARY,
   url: 'operator-policies',
+  field: 'operator_policy',
   noun: 'operator policy',
   plural: 'operator policies',
   hint: 'Add an operator policy to cap the limits that arguments and policies can set.',
@@ -35,15 +37,19 @@ const address = (kind, vhost, name) => kind.url + path`/${vhost}/${name}`;
 
 async function previewPolicy(url, settings) {
   if (!settings.pattern || !Object.keys(settings.definition).length) return null;
-  const {matched, changed, overridden, complete, queues, overridden_queues: kept} =
-    await put(`${url}?dry_run=true`, settings);
+  const {matched, changed, overridden, complete, dropped, uncounted, queues,
+    overridden_queues: kept} = await put(`${url}?dry_run=true`, settings);
   const rest = (total, {length}) =>
     total > length && h('li.muted', `and ${count(total - length)} more`);
   return [
     h('strong', `It would apply to ${complete ? '' : 'at least '}${plural(matched, 'queue')}, ` +
       `and change ${count(changed)}.`),
-    h('ul', queues.map(({name, changes}) =>
-      h('li', name, ' ', h('span.chips', changes.map((change) => h('code', change))))),
+    dropped > 0 && h('p', h('strong',
+      `Length limits would remove about ${plural(dropped, 'message')} at once.`)),
+    uncounted > 0 && h('p', `${plural(uncounted, 'unavailable queue')} may lose messages too.`),
+    h('ul', queues.map((queue) =>
+      h('li', queue.name, ' ', h('span.chips', queue.changes.map((change) => h('code', change))),
+        queue.dropped > 0 && ` loses ${plural(queue.dropped, 'message')}`)),
     rest(changed, queues)),
     overridden > 0 && h('strong', `Another policy takes precedence in ${
       plural(overridden, 'matching queue')}.`),
@@ -90,7 +96,11 @@ const policyList = (scope, kind) => list(scope, {
     text('Name', ({name}) => h('strong', name), 'name'),
     vhostColumn(undefined, 'vhost'),
     text('Pattern', ({pattern}) => h('code', pattern)),
-    text('Applies to', (policy) => policy['apply-to']),
+    text('Applies to', ({vhost, name, 'apply-to': target}) => [
+      target, ' ',
+      target !== 'exchanges' &&
+        h('a', {href: path`#/queues?vhost=${vhost}&${kind.field}=${name}`}, 'Show queues'),
+    ]),
     text('Definition', ({definition}) => chips(definition)),
     text('Inherits', ({inherit}) => inherit ? 'yes' : 'no'),
     number('Priority', ({priority}) => priority, 'priority'),

@@ -52,20 +52,37 @@ const columns = (findings = []) => [
   number('Disk', (queue) => bytes(queue.disk_bytes), 'disk_bytes'),
 ];
 
+const LIST =
+  {url: 'queues', seconds, noun: 'queues', key: ({vhost, name}) => [vhost, name], search: true};
+
 const addQueue = () => openForm({
   title: 'Add a queue',
   fields: [
     input('name', 'Name', {required: true}),
     vhostField(vhostsWith('configure')),
-    checkbox('durable', 'Durable: survives a restart', true),
+    checkbox('durable', 'Durable: its messages survive a crash', true),
     checkbox('auto_delete', 'Delete when the last consumer leaves'),
     pairs('arguments', 'Arguments', ARGUMENTS),
   ],
   action: 'Add queue',
   submit: async ({name, vhost, ...queue}) => {
+    if (name !== name.trim()) throw new Error('The name starts or ends with a space. Remove it.');
+    const bare = Object.keys(queue.arguments).find((key) => ARGUMENTS.includes(`x-${key}`));
+    if (bare) throw new Error(`The argument ${bare} would have no effect. Write x-${bare}.`);
     await create(path`queues/${vhost}/${name}`, queue);
     return `Added queue ${name}.`;
   },
+});
+
+// The parameters of the address that narrow the list.
+const SELECTORS = {state: 'state', policy: 'policy', operator_policy: 'operator policy'};
+
+/** Lists the queues of a node, or those with a partition there. */
+export const nodeQueues = (scope, node) => list(scope, {
+  ...LIST,
+  parameters: {allow_down: true, node},
+  hint: 'This node has no queue that you may see.',
+  columns: () => columns(),
 });
 
 export function queuesPage(scope) {
@@ -77,20 +94,23 @@ export function queuesPage(scope) {
       h('section.card', loaded(attention, attentionTable)),
     ];
   }
+  const selected = [...new URLSearchParams(location.hash.split('?')[1])]
+    .filter(([name]) => Object.hasOwn(SELECTORS, name));
   const queues = list(scope, {
-    url: 'queues',
-    parameters: {allow_down: true},
-    seconds,
-    noun: 'queues',
-    hint: 'Add a queue here, or declare one from a client.',
+    ...LIST,
+    parameters: {allow_down: true, ...Object.fromEntries(selected)},
+    // Like a sort by a statistic, a selection makes the router query every queue.
+    seconds: (data, sort) => seconds(data, selected[0]?.[0] ?? sort),
+    hint: selected.length === 0 && 'Add a queue here, or declare one from a client.',
     columns: () => columns(attention.data?.items),
-    key: (queue) => [queue.vhost, queue.name],
     main: true,
-    search: true,
     byVhost: true,
   });
   return () => [
-    header('Queues', 'Queues store messages until consumers acknowledge them.',
+    header('Queues', selected.length === 0
+      ? 'Queues store messages until consumers acknowledge them.'
+      : [selected.map(([name, value]) => `Only those with the ${SELECTORS[name]} ${value}. `),
+        h('a', {href: '#/queues'}, 'Show all')],
       attention.data?.total_count > 0 && h('a', {href: ATTENTION_PAGE},
         `Show only those that need attention (${count(attention.data.total_count)})`),
       vhostsWith('configure').length > 0 && button('Add queue', addQueue, 'primary')),

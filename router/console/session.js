@@ -20,7 +20,8 @@ export async function startSession(scope, user) {
   Object.assign(session, {user, admin: user.tags.includes('administrator'), live});
   Object.assign(session, {vhosts: [], rights: []});
   const url = () => `overview?members=true&shards=${session.wantsShards}`;
-  const seconds = (data) => (data?.shards?.some((shard) => shard.move) ? 2 : 5);
+  const seconds = (data) => (data?.shards?.some((shard) => shard.move) ? 2
+    : totalsInterval(data?.object_totals.queues));
   session.overview = scope.poll(url, seconds, (data) => {
     live.add({...data, ...data.queue_totals});
   });
@@ -30,6 +31,10 @@ export async function startSession(scope, user) {
 }
 
 export const hasRole = (tag) => session.admin || session.user.tags.includes(tag);
+
+/** Returns the seconds between polls of totals. For most users, the router queries each queue. */
+export const totalsInterval = (queues = 0) =>
+  (hasRole('monitoring') ? 5 : Math.max(5, queues / 1000));
 
 /** Returns the virtual hosts in which the user has `right` on some possible object. */
 export const vhostsWith = (right) =>
