@@ -1,6 +1,7 @@
 // The client of the management API, and the login that it sends.
 
 import {sentence} from './format.js';
+import {parseAnswer} from './json.js';
 import {accessToken, forgetTokens, storageKey} from './sso.js';
 
 const READ_TIMEOUT_MS = 20000;
@@ -29,10 +30,10 @@ export function path(strings, ...values) {
   return String.raw({raw: strings}, ...values.map(encodeURIComponent));
 }
 
-/** Returns a query string of the parameters that have a value. */
+/** Returns a query string of the parameters that have a value. An array repeats its name. */
 export function query(parameters) {
-  const pairs = Object.entries(parameters).filter(([, value]) => value);
-  return pairs.map(([name, value]) => path`${name}=${value}`).join('&');
+  return Object.entries(parameters).flatMap(([name, values]) =>
+    [values].flat().filter(Boolean).map((value) => path`${name}=${value}`)).join('&');
 }
 
 /** Sends this login with every later request of this tab. */
@@ -98,7 +99,7 @@ async function requestText(method, url, body, headers = {}) {
   throw failure;
 }
 
-const request = async (...parts) => JSON.parse(await requestText(...parts) || 'null');
+const request = async (...parts) => parseAnswer(await requestText(...parts) || 'null');
 
 export const getText = (url) => requestText('GET', url);
 export const get = (url) => request('GET', url);

@@ -1,5 +1,7 @@
 // Numbers and times as text. An unknown value is shown as a dash, never as zero.
 
+import {parseTyped} from './json.js';
+
 const known = (format) => (value) => (value == null ? '–' : format(value));
 const digits = (value, maximumFractionDigits) =>
   value.toLocaleString('en-US', {maximumFractionDigits});
@@ -39,19 +41,22 @@ export const rateOf = (object, counter) => object?.message_stats?.[`${counter}_d
 
 function parseValue(text) {
   try {
-    return JSON.parse(text);
+    return parseTyped(text);
   } catch {
     return text;
   }
 }
 
-/** Parses lines of NAME=VALUE. A value that is not valid JSON is a string. */
-export function parsePairs(text) {
+/**
+ * Parses lines of NAME=VALUE. A value is a string if it is not valid JSON, or if `isText(name)`.
+ */
+export function parsePairs(text, isText) {
   const lines = text.split('\n').filter((line) => line.trim());
   return Object.fromEntries(lines.map((line) => {
-    const [, name, value] = line.match(/^([^=]+)=(.*\S.*)$/) ?? [];
+    const [, name, value] = line.match(/^([^=]+)=(.*\S.*)$/)?.map((part) => part.trim()) ?? [];
     if (!name) throw new Error(`"${line}" must have the form name=value.`);
-    return [name.trim(), parseValue(value.trim())];
+    const parsed = parseValue(value);
+    return [name, typeof parsed !== 'string' && isText?.(name) ? value : parsed];
   }));
 }
 
