@@ -1,9 +1,9 @@
-// Exporting and importing definitions. Documents stay text, because JavaScript rounds big integers.
+// Exporting and importing definitions. Documents stay text, so that they are passed on unchanged.
 
 import {getText, path, post} from './api.js';
 import {input, openForm, select} from './dialog.js';
 import {h} from './dom.js';
-import {plural, sentence} from './format.js';
+import {count, plural, sentence} from './format.js';
 import {session} from './session.js';
 import {badge, button, card, header} from './widgets.js';
 
@@ -30,20 +30,32 @@ const exportDefinitions = () => openForm({
 const finding = (label, tone, {object, text}) =>
   h('li.name', badge(label, tone), ' ', h('strong', object), ': ', sentence(text));
 
+const change = ({object, creates, settings, password, may_remove_messages: removes}) =>
+  h('li.name', badge(creates ? 'new' : 'changed', creates ? 'info' : 'warn'), ' ',
+    h('strong', object), settings && `: ${settings}`, '. ',
+    password && 'The password in the file replaces the current one. ',
+    removes && h('strong', 'This may remove messages, by a limit or a TTL.'));
+
 async function previewImport({scope, file}) {
   if (!file) return null;
-  const {notes, refusals} = await post(`${scope}?dry_run=true`, await file.text());
-  if (!notes.length && !refusals.length) return 'Everything in this file can be imported.';
+  const {notes, refusals, changes, created} =
+    await post(`${scope}?dry_run=true`, await file.text());
+  const risk = (one) => 2 * (one.may_remove_messages || one.password) + !one.creates;
   return h('ul',
+    !changes.length && !created && h('li', 'This file changes nothing.'),
+    changes.sort((a, b) => risk(b) - risk(a)).map(change),
+    created > 0 &&
+      h('li', badge('new', 'info'), ` Queues, exchanges and bindings: ${count(created)}`),
     refusals.map((refusal) => finding('refused', 'bad', refusal)),
     notes.map((note) => finding(note.left_out ? 'left out' : 'differs', 'warn', note)));
 }
 
 const importDefinitions = () => openForm({
   title: 'Import definitions',
-  text: 'The import adds objects and replaces their settings. It deletes nothing.',
+  text: 'The import adds objects, and replaces the settings and passwords of existing ones.',
   fields: [input('file', 'File', {type: 'file', accept: '.json', required: true}), scopeField()],
   preview: previewImport,
+  previewFirst: true,
   action: 'Import',
   submit: async ({scope, file}) => {
     const {notes} = await post(`${scope}?skip_unsupported=true&report=true`, await file.text());

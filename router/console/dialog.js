@@ -2,6 +2,7 @@
 
 import {h, render} from './dom.js';
 import {pairLines, parsePairs} from './format.js';
+import {parseNumber} from './json.js';
 import {refreshAll} from './scope.js';
 import {session} from './session.js';
 import {banner, muted} from './widgets.js';
@@ -38,7 +39,7 @@ export const input = (name, label, {help, ...props} = {}) => ({
   view: labelled(label,
     h('input', {name, autocomplete: 'off', spellcheck: 'false', ...props}), help),
   read: ({value, files}) =>
-    (files ? files[0] : props.type === 'number' && value !== '' ? Number(value) : value),
+    (files ? files[0] : props.type === 'number' && value !== '' ? parseNumber(value) : value),
 });
 
 export const textarea = (name, label, {help, ...props} = {}, ...extra) => ({
@@ -64,8 +65,8 @@ export const checkbox = (name, label, checked = false) => ({
 export const vhostField = (vhosts = session.vhosts) => select('vhost', 'Virtual host', vhosts,
   vhosts.find((name) => name === new URLSearchParams(location.hash.split('?')[1]).get('vhost')));
 
-/** Edits an object as lines of NAME=VALUE, and offers the names in `suggestions`. */
-export function pairs(name, label, suggestions = [], value = {}) {
+/** Edits an object as lines for parsePairs(), and offers the names in `suggestions`. */
+export function pairs(name, label, suggestions = [], value = {}, isText = null) {
   function onchange({target}) {
     const area = target.form.elements[name];
     area.value = `${area.value.trimEnd()}\n${target.value}=`.trimStart();
@@ -75,10 +76,10 @@ export function pairs(name, label, suggestions = [], value = {}) {
   const menu = suggestions.length > 0 && h('select.suggestions',
     {onchange, 'aria-label': `Add to ${label}`},
     h('option', {value: ''}, 'Add…'), suggestions.map((key) => h('option', key)));
-  const help = 'One name=value per line. Double quotes make a number a string.';
+  const help = `One name=value per line.${isText ? '' : ' Double quotes make a number a string.'}`;
   return {
     ...textarea(name, label, {help, value: pairLines(value).join('\n')}, menu),
-    read: (element) => parsePairs(element.value),
+    read: (element) => parsePairs(element.value, isText),
   };
 }
 
@@ -89,22 +90,36 @@ export const readFields = (form, fields) => Object.fromEntries(
 /**
  * Opens a modal form. `submit(values, progress)` returns the text to report, or throws, which
  * keeps the form open. `progress(text)` shows the text and returns whether the form is still open.
- * `preview(values)` runs after each edit, and returns a view of what submitting would do.
+ * `preview(values, progress)` runs at the start and after each edit, and returns a view of what
+ * submitting would do. Its `progress` also returns false after another edit. With `previewFirst`,
+ * the form cannot be submitted until that view is shown.
  * With `danger`, the focus starts on Cancel, so that Enter destroys nothing.
  */
-export function openForm({title, text, fields = [], action, danger, preview, submit}) {
+export function openForm(
+  {title, text, fields = [], action, danger, preview, previewFirst, submit}) {
   const dialog = document.body.appendChild(document.createElement('dialog'));
-  let busy, error, outlook, typing;
+  let busy, error, outlook;
+  let typing; // the timer of the preview that is due or running
+  const isBlocked = () => Boolean(busy || (previewFirst && typing));
 
-  function oninput({currentTarget: form}) {
+  function startPreview(delay) {
     clearTimeout(typing);
     const timer = typing = setTimeout(async () => {
-      const view = await (async () => preview(readFields(form, fields)))()
+      const values = () => readFields(dialog.firstChild, fields);
+      const view = await (async () => preview(values(), show))()
         .catch((failure) => muted(`No preview. ${failure.message}`));
       if (timer !== typing) return;
+      typing = null;
       outlook = view;
       draw();
-    }, PREVIEW_DELAY_MS);
+    }, delay);
+    function show(note) {
+      if (timer !== typing) return false;
+      if (note) outlook = muted(note);
+      draw();
+      return dialog.open;
+    }
+    if (previewFirst) show('Checking…');
   }
 
   function progress(note) {
@@ -115,7 +130,7 @@ export function openForm({title, text, fields = [], action, danger, preview, sub
 
   async function onsubmit(event) {
     event.preventDefault();
-    if (busy) return;
+    if (isBlocked()) return;
     error = null;
     progress('Working…');
     try {
@@ -124,13 +139,14 @@ export function openForm({title, text, fields = [], action, danger, preview, sub
     } catch (failure) {
       error = failure;
       if (!dialog.open) toast(error.message, 'bad');
+      else if (previewFirst) startPreview(); // Part of the work may have been done.
     }
     progress(null);
     refreshAll();
   }
 
   function draw() {
-    render(dialog, h('form', {onsubmit, oninput: preview && oninput},
+    render(dialog, h('form', {onsubmit, oninput: preview && (() => startPreview(PREVIEW_DELAY_MS))},
       h('h2', {id: 'dialog-title'}, title),
       text && h('div.name', {id: 'dialog-text'}, text),
       fields.map((field) => field.view),
@@ -139,7 +155,7 @@ export function openForm({title, text, fields = [], action, danger, preview, sub
       h('footer.actions',
         h('span.muted', {role: 'status'}, busy),
         h('button', {type: 'button', autofocus: danger, onclick: () => dialog.close()}, 'Cancel'),
-        h('button', {class: danger ? 'destroy' : 'primary', 'aria-disabled': Boolean(busy)},
+        h('button', {class: danger ? 'destroy' : 'primary', 'aria-disabled': isBlocked()},
           action))));
   }
 
@@ -153,6 +169,7 @@ export function openForm({title, text, fields = [], action, danger, preview, sub
   };
   draw();
   dialog.showModal();
+  if (preview) startPreview();
 }
 
 /** Asks before it calls `remove`. `consequence` says what is lost. */

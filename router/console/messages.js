@@ -5,6 +5,8 @@ import {act, checkbox, confirmDelete, input, openForm, pairs, textarea} from './
 import {h} from './dom.js';
 import {bytes, dateTime, plural, sentence} from './format.js';
 import {destinations, explainRoute} from './route.js';
+import {REROUTED, deleteMatches, redriveMatches} from './selection.js';
+import {SEARCH_DELAY_MS} from './table.js';
 import {badge, button, card, chips, empty, exchangeName, facts, loaded, muted, stepButton}
   from './widgets.js';
 
@@ -13,6 +15,7 @@ const MAX_BODY_BYTES = 16384;
 const PROPERTIES = [
   'content_type', 'message_id', 'correlation_id', 'reply_to', 'priority', 'expiration', 'type',
 ];
+const NOT_TEXT = ['priority', 'delivery_mode', 'timestamp', 'delay_ms', 'headers'];
 
 const REASONS = {
   rejected: 'rejected',
@@ -30,14 +33,10 @@ export const publish = (vhost, exchange, queue) => openForm({
     textarea('payload', 'Body', {rows: 6}),
     checkbox('base64', 'The body is Base64'),
     pairs('headers', 'Headers'),
-    pairs('properties', 'Properties', PROPERTIES),
+    pairs('properties', 'Properties', PROPERTIES, {}, (name) => !NOT_TEXT.includes(name)),
   ].filter(Boolean),
   action: 'Publish',
   submit: async ({routing_key = queue, payload, base64, headers, properties}) => {
-    // These properties are strings even if they look like numbers.
-    for (const name of PROPERTIES) {
-      if (name in properties && name !== 'priority') properties[name] = String(properties[name]);
-    }
     const {routed} = await post(path`exchanges/${vhost}/${exchangeName(exchange)}/publish`, {
       routing_key,
       payload,
@@ -68,7 +67,7 @@ const otherHeaders = (headers) => Object.fromEntries(Object.entries(headers)
 const deaths = (headers) => h('ul', [headers['x-death']].flat().map((entry) =>
   h('li', deathText({...entry, time: entry?.time?.$timestamp_ms}))));
 
-/** Shows a message, with the button `action` below it. A retained message has a `topic`. */
+/** Shows a message, with the buttons in `action` below it. A retained message has a `topic`. */
 function message(item, action) {
   const {headers, ...properties} = item.properties;
   const {death} = item;
@@ -99,7 +98,7 @@ function message(item, action) {
 /**
  * Loads the messages at `url` that match the parameters in `filter`, one page at a time. It reloads
  * only on demand, so that a page holds still while being read. `view(action)` shows the page, and
- * `action(item)` returns a message's button.
+ * `action(item)` returns a message's buttons.
  */
 function browser(scope, url, filter) {
   let cursors = []; // of the pages after the first, up to the current one
@@ -128,39 +127,99 @@ function browser(scope, url, filter) {
   return {poll, reload: go([]), view};
 }
 
-/** Shows a queue's messages. The view's argument says whether they can be redriven. */
-export function messagesCard(scope, queueUrl) {
-  const filter = {};
-  const {poll, reload, view} = browser(scope, `${queueUrl}/messages`, filter);
+/** Returns the filter expressions of a search. Only the router parses them. */
+const expressions = ({search, reason, filter}) => [
+  search && `text="${search.replace(/["\\]/g, '\\$&')}"`,
+  reason && `last-reason=${reason}`,
+  ...filter.split('\n').map((line) => line.trim()),
+].filter(Boolean);
 
-  function onchange({target}) {
-    filter[target.name] = target.value;
-    reload();
+/**
+ * Shows a queue's messages. Returns `view(mayDelete, mayRedrive)`, and `filter()`, which returns
+ * the expressions of the active search.
+ */
+export function messagesCard(scope, queueUrl) {
+  const typed = {search: '', reason: '', filter: ''};
+  const active = {filter: []};
+  const {poll, reload, view} = browser(scope, `${queueUrl}/messages`, active);
+  const redriven = new Set(); // ids, so that a second click is ignored
+  let typing;
+  scope.onClose(() => clearTimeout(typing));
+
+  function oninput({target}) {
+    typed[target.name] = target.value;
+    active.filter = expressions(typed);
+    clearTimeout(typing);
+    typing = setTimeout(reload, SEARCH_DELAY_MS);
+    scope.redraw();
   }
 
-  const redrive = ({id}) => act(async () =>
-    `Moved the message to queue ${(await post(`${queueUrl}/redrive`, {id})).queue}.`);
+  const redrive = (id) => redriven.has(id) || act(async () => {
+    redriven.add(id);
+    const {queue, rerouted} = await post(`${queueUrl}/redrive`, {id}).catch((error) => {
+      redriven.delete(id);
+      throw error;
+    });
+    return `Moved the message to queue ${queue}.${rerouted ? ` ${REROUTED}.` : ''}`;
+  });
 
-  return (canRedrive) => (poll.error?.forbidden ? card('Messages', null, loaded(poll)) :
-    card('Messages', [muted('Browsing changes nothing'), button('Reload', reload)],
-      h('div.toolbar', {onchange},
-        h('input', {
-          type: 'search',
-          name: 'search',
-          placeholder: 'Search bodies, keys, ids and headers',
-          'aria-label': 'Search messages',
-        }),
-        h('input', {
-          type: 'search',
-          name: 'error',
-          placeholder: 'Error of a dead letter',
-          'aria-label': 'Filter by the error of a dead letter',
-        }),
-        h('select', {name: 'reason', 'aria-label': 'Cause of dead-lettering'},
-          h('option', {value: ''}, 'All messages'), Object.entries(REASONS).map(([value, label]) =>
-            h('option', {value}, `Dead letters: ${label}`)))),
-      view((item) => canRedrive && item.death &&
-        button('Redrive this message', () => redrive(item)))));
+  const deleteOne = ({id, payload}) => openForm({
+    title: 'Delete this message?',
+    text: [h('p.subject', payload.slice(0, 200) || '(empty)'), h('p', 'This cannot be undone.')],
+    action: 'Delete',
+    danger: true,
+    submit: async () => {
+      await post(`${queueUrl}/remove`, {id});
+      return 'Deleted the message.';
+    },
+  });
+
+  const toolbar = () => h('div.toolbar',
+    h('input', {
+      type: 'search',
+      name: 'search',
+      value: typed.search,
+      oninput,
+      placeholder: 'Search bodies, keys, ids and headers',
+      'aria-label': 'Search messages',
+    }),
+    h('textarea', {
+      name: 'filter',
+      value: typed.filter,
+      oninput,
+      rows: 1,
+      spellcheck: 'false',
+      placeholder: 'Filters, one per line: error=Timeout',
+      'aria-label': 'Filter expressions, one per line',
+    }),
+    h('select', {
+      name: 'reason',
+      value: typed.reason,
+      onchange: oninput,
+      'aria-label': 'Cause of dead-lettering',
+    }, h('option', {value: ''}, 'All messages'), Object.entries(REASONS).map(([value, label]) =>
+      h('option', {value}, `Dead letters: ${label}`))));
+
+  const messages = (mayDelete, mayRedrive) => card('Messages',
+    [
+      active.filter.length === 0 ? muted('Browsing changes nothing') : [
+        mayRedrive && button('Redrive matches', () => redriveMatches(queueUrl, active.filter)),
+        mayDelete &&
+          button('Delete matches', () => deleteMatches(queueUrl, active.filter), 'danger'),
+      ],
+      button('Reload', reload),
+    ],
+    toolbar(),
+    h('div.results', {'aria-busy': poll.outdated}, view((item) => mayDelete && [
+      mayRedrive && item.death && button('Redrive this message', () => redrive(item.id)),
+      button('Delete this message', () => deleteOne(item), 'danger'),
+    ])));
+
+  return {
+    filter: () => active.filter,
+    view: (...rights) =>
+      (poll.error?.forbidden ? card('Messages', null, loaded(poll)) : messages(...rights)),
+  };
 }
 
 /** Shows the retained MQTT messages whose topics match `filter`. */

@@ -1,23 +1,22 @@
 // The page of one queue.
 
-import {path, post, put, remove} from './api.js';
+import {path, put, remove} from './api.js';
 import {CAUSES} from './attention.js';
 import {bindingsCard} from './bindings.js';
 import {historyCharts} from './charts.js';
 import {consumerList, publishersCard} from './connections.js';
-import {confirmDelete, input, openForm} from './dialog.js';
+import {confirmDelete, openForm} from './dialog.js';
 import {h} from './dom.js';
 import {bytes, count, plural, rate, rateOf} from './format.js';
 import {messagesCard, publish} from './messages.js';
 import {oldestAge} from './queues.js';
 import {LiveSamples} from './samples.js';
 import {segmentsCard} from './segments.js';
+import {redriveMatches} from './selection.js';
 import {rightsIn, session} from './session.js';
 import {number, table, text} from './table.js';
 import {badge, banner, button, card, chips, facts, flags, header, loaded, meter, mqttClientLink,
   muted, tile, topicLink} from './widgets.js';
-
-const REDRIVE_BATCH = 10000;
 
 const diagnosisNote = ({cause, text}) => CAUSES[cause] &&
   h('div.banner.diagnosis', {class: cause === 'draining' ? 'info' : 'warn'},
@@ -29,12 +28,14 @@ const busiestKeys = ({busiest_keys: keys}) => keys.length > 0 &&
     number('Share', ({key, share}) => [`${count(100 * share)} %`, meter(key, share, 1)]),
   ], keys, ({key}) => key));
 
-const purge = (url, queue) => openForm({
+const purge = (url, queue, filter) => openForm({
   title: 'Purge this queue?',
   text: [
     h('p.subject', queue.name),
     h('p', `This permanently deletes every ready message, now ${count(queue.messages_ready)}. ` +
       'Unacknowledged and delayed messages stay.'),
+    filter.length > 0 &&
+      h('p', h('strong', 'A purge ignores the search.'), ' Use Delete matches for that.'),
   ],
   action: 'Purge',
   danger: true,
@@ -57,33 +58,6 @@ const pause = (url, queue) => openForm({
     }
     await (queue.paused ? remove : put)(`${url}/paused`);
     return `${queue.paused ? 'Resumed' : 'Paused'} queue ${queue.name}.`;
-  },
-});
-
-const redrive = (url, queue) => openForm({
-  title: 'Redrive dead letters?',
-  text: 'Each dead letter in this queue returns to the queue that dead-lettered it.',
-  fields: [
-    // The limit also ends the loop below if a consumer rejects the messages again.
-    input('limit', 'At most',
-      {type: 'number', min: 1, required: true, value: queue.messages_ready || 1}),
-    input('target', 'To another queue instead', {placeholder: 'Optional'}),
-  ],
-  action: 'Redrive',
-  submit: async ({limit, target}, progress) => {
-    let moved = 0;
-    let last;
-    do {
-      const batch = Math.min(REDRIVE_BATCH, limit - moved);
-      last = await post(`${url}/redrive`, {count: batch, to_queue: target || undefined})
-        .catch((error) => {
-          if (moved) error.message += ` (after moving ${plural(moved, 'message')})`;
-          throw error;
-        });
-      moved += last.moved;
-    } while (last.moved && last.remaining && moved < limit && progress(`Moved ${count(moved)}…`));
-    const skipped = last.skipped ? `, skipped ${count(last.skipped)}` : '';
-    return `Moved ${plural(moved, 'message')}${skipped}.`;
   },
 });
 
@@ -169,10 +143,10 @@ export function queuePage(scope, vhost, name) {
           !down && [
             !isInternal && (may('write', name) || may('write', 'amq.default')) &&
               button('Publish', () => publish(vhost, '', name), 'primary'),
-            mayRedrive && button('Redrive', () => redrive(url, queue)),
+            mayRedrive && button('Redrive', () => redriveMatches(url, messages.filter())),
             (!isInternal || queue.paused) && may('configure', name) &&
               button(queue.paused ? 'Resume' : 'Pause', () => pause(url, queue)),
-            mayTake && button('Purge', () => purge(url, queue), 'danger'),
+            mayTake && button('Purge', () => purge(url, queue, messages.filter()), 'danger'),
           ],
           may('configure', name) && button('Delete', () => deleteQueue(url, queue), 'danger'),
         ]),
@@ -186,7 +160,7 @@ export function queuePage(scope, vhost, name) {
         publishers(),
         diagnosis.data && busiestKeys(diagnosis.data),
         queue.partitions && partitions(queue),
-        !down && [messages(mayRedrive), !queue.partitions && segments()],
+        !down && [messages.view(mayTake, mayRedrive), !queue.partitions && segments()],
         h('div.columns', bindings(), settings(queue)),
       ]),
     ];

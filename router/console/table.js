@@ -6,7 +6,7 @@ import {count} from './format.js';
 import {session} from './session.js';
 import {empty, loaded, stepButton} from './widgets.js';
 
-const SEARCH_DELAY_MS = 250;
+export const SEARCH_DELAY_MS = 250;
 
 const plainHeading = (column) => h('th', {scope: 'col', class: column.kind}, column.title);
 

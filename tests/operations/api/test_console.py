@@ -165,11 +165,15 @@ def test_redrive(cluster, console):
     eventually(lambda: ready(cluster, "dead") == 5)
     console.open("queues", "/", "dead")
     console.click("Redrive")
-    console.submit(limit="3")
+    console.find(".preview", "5 messages will be moved")
+    console.find("dialog [name=limit]").send_keys("3")
+    console.find(".preview", "3 messages will be moved")
+    console.submit()
     eventually(lambda: (ready(cluster, "jobs"), ready(cluster, "dead")) == (3, 2))
     declare(cluster, "other")
     console.click("Redrive")
-    console.submit(limit="9", target="other")
+    console.find(".preview", "2 messages will be moved")
+    console.submit(target="other")
     eventually(lambda: (ready(cluster, "other"), ready(cluster, "dead")) == (2, 0))
 
 
