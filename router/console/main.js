@@ -184,7 +184,8 @@ addEventListener('hashchange', () => {
 });
 addEventListener('keydown', (event) => {
   const search = document.querySelector('input[type=search]');
-  if (event.key !== '/' || !search || event.target.closest('input, select, dialog')) return;
+  if (event.key !== '/' || !search) return;
+  if (event.target.closest('input, textarea, select, dialog')) return;
   event.preventDefault();
   search.focus();
 });

@@ -1,13 +1,14 @@
 // Users and their permissions.
 
-import {changeLogin, create, path, put, remove} from './api.js';
-import {checkbox, confirmDelete, input, openForm, vhostField} from './dialog.js';
+import {changeLogin, create, get, path, put, remove} from './api.js';
+import {act, checkbox, confirmDelete, input, openForm, select} from './dialog.js';
 import {h} from './dom.js';
 import {session} from './session.js';
 import {buttons, list, text} from './table.js';
 import {badge, button, card, chips, header, muted, rowButton} from './widgets.js';
 
 const ADMINISTRATOR = 'administrator';
+const COLON_WARNING = 'A name with a colon cannot sign in to the console or the HTTP API.';
 const ROLES = {
   management: 'Management: may use this console and the HTTP API',
   policymaker: 'Policymaker: may also change policies',
@@ -43,7 +44,7 @@ function editUser(user) {
     text: user ? h('p.subject', user.name)
       : first && 'Once the first user exists, every client must log in, including this console.',
     fields: [
-      !user && input('name', 'Name', {required: true}),
+      !user && input('name', 'Name', {required: true, help: COLON_WARNING}),
       input('password', 'Password', {...password, placeholder: user && 'Unchanged'}),
       input('repeated', 'Repeat the password', password),
       checkbox('admin', 'Administrator', first || user?.tags.includes(ADMINISTRATOR)),
@@ -56,6 +57,12 @@ function editUser(user) {
       const tags = (user?.tags ?? []).filter((tag) => tag !== ADMINISTRATOR && !(tag in roles));
       tags.push(...Object.keys(roles).filter((tag) => roles[tag]));
       if (admin) tags.push(ADMINISTRATOR);
+      // HTTP Basic authentication ends the name at a colon. MQTT devices often have such names.
+      const hasColon = name.includes(':');
+      const signsIn = admin || roles.management || roles.policymaker || roles.monitoring;
+      if (hasColon && signsIn && !user) {
+        throw new Error(`${COLON_WARNING} Choose another name.`);
+      }
       const settings = password ? {password, tags} : {tags};
       const change = (user ? put : create)(path`users/${name}`, settings);
       if (password && (first || name === session.user.name)) {
@@ -64,7 +71,7 @@ function editUser(user) {
       } else {
         await change;
       }
-      return `${user ? 'Saved' : 'Added'} user ${name}.`;
+      return `${user ? 'Saved' : 'Added'} user ${name}.${hasColon ? ` ${COLON_WARNING}` : ''}`;
     },
   });
 }
@@ -98,24 +105,34 @@ const RIGHTS = [
   ['read', 'Read', 'Consume, browse and purge'],
 ];
 
-/** Sets the permission of `current.user`, in `current.vhost` if that is given. */
-const editPermission = (current) => openForm({
-  title: 'Set a permission',
-  text: [
-    h('p.subject', current.vhost ? `${current.user} in ${current.vhost}` : current.user),
-    h('p', 'Each regular expression selects queues and exchanges by name. ' +
-      'An empty one allows nothing.'),
-  ],
-  fields: [
-    !current.vhost && vhostField(),
-    ...RIGHTS.map(([name, label, help]) =>
-      input(name, label, {help, value: current[name] ?? '.*'})),
-  ].filter(Boolean),
-  action: 'Save',
-  submit: async ({vhost = current.vhost, ...rights}) => {
-    await put(path`permissions/${vhost}/${current.user}`, rights);
-    return `Set the permission of ${current.user} in ${vhost}.`;
-  },
+/** Sets a permission of `user`, in `fixedVhost` if given. The form shows the current patterns. */
+const editPermission = (user, fixedVhost) => act(async () => {
+  const granted = await get(path`users/${user}/permissions`);
+  if (document.querySelector('dialog')) return; // after a double click
+  const pattern = (vhost, right) => granted.find((one) => one.vhost === vhost)?.[right] ?? '.*';
+  const first = fixedVhost ?? granted[0]?.vhost ?? session.vhosts[0];
+  const choice = select('vhost', 'Virtual host', [...new Set([...session.vhosts, first])], first);
+  function onchange({target}) {
+    for (const [right] of RIGHTS) target.form.elements[right].value = pattern(target.value, right);
+  }
+  openForm({
+    title: 'Set a permission',
+    text: [
+      h('p.subject', fixedVhost ? `${user} in ${fixedVhost}` : user),
+      h('p', 'Each regular expression selects queues and exchanges by name. ' +
+        'An empty one allows nothing.'),
+    ],
+    fields: [
+      !fixedVhost && {...choice, view: h('div', {onchange}, choice.view)},
+      ...RIGHTS.map(([name, label, help]) =>
+        input(name, label, {help, value: pattern(first, name)})),
+    ].filter(Boolean),
+    action: 'Save',
+    submit: async ({vhost = fixedVhost, ...rights}) => {
+      await put(path`permissions/${vhost}/${user}`, rights);
+      return `Set the permission of ${user} in ${vhost}.`;
+    },
+  });
 });
 
 const deletePermission = ({user, vhost}) => confirmDelete('permission', `${user} in ${vhost}`,
@@ -134,7 +151,7 @@ export function usersPage(scope) {
                      : muted('none'))),
       text('Limits', ({limits}) => chips(limits)),
       buttons((user) => [
-        rowButton('Set permission', `of ${user.name}`, () => editPermission({user: user.name})),
+        rowButton('Set permission', `of ${user.name}`, () => editPermission(user.name)),
         rowButton('Set limits', `of ${user.name}`, () => editLimits(user)),
         rowButton('Edit', user.name, () => editUser(user)),
         rowButton('Delete', user.name, () => deleteUser(user)),
@@ -155,7 +172,7 @@ export function usersPage(scope) {
       ...RIGHTS.map(([name, label]) =>
         text(label, (row) => (row[name] ? h('code', row[name]) : muted('nothing')))),
       buttons((row) => [
-        rowButton('Edit', `${row.user} in ${row.vhost}`, () => editPermission(row)),
+        rowButton('Edit', `${row.user} in ${row.vhost}`, () => editPermission(row.user, row.vhost)),
         rowButton('Delete', `${row.user} in ${row.vhost}`, () => deletePermission(row)),
       ]),
     ],
