@@ -188,6 +188,23 @@ def test_a_failed_redrive_is_a_failure_with_a_reason(cluster, console):
     assert (ready(cluster, "dead"), ready(cluster, "small")) == (3, 2)
 
 
+def test_a_redrive_to_a_frozen_node_is_no_success(cluster, console):
+    dead_letters(cluster, 5)
+    for name in "abcdefgh":
+        declare(cluster, name)
+    nodes = {queue["name"]: queue["node"] for queue in cluster.get("queues")}
+    target = next(name for name in "abcdefgh" if nodes[name] != nodes["dead"])
+    console.open("queues", "/", "dead")
+    console.click("Redrive")
+    console.find("dialog [name=target]").send_keys(target)
+    console.find(".preview", "5 messages will be moved.")
+    with cluster.paused(nodes[target]):
+        console.submit(error="Moved 0 of 5 messages. ")
+        print(console.texts("dialog [role=alert]"))
+    assert console.texts(".toast") == []
+    eventually(lambda: ready(cluster, "dead") == 5)
+
+
 def test_a_redrive_continues_in_steps_and_reports_an_unknown_outcome(cluster, console):
     dead_letters(cluster, 5)
     console.open("queues", "/", "dead")
