@@ -24,6 +24,11 @@ def driver():
 
 
 @pytest.fixture
+def cluster(make_cluster, request):
+    return make_cluster(settings={"timeouts": getattr(request, "param", {})})
+
+
+@pytest.fixture
 def console(driver, cluster):
     console = Console(driver, f"http://{cluster.address()}/")
     yield console
@@ -177,8 +182,9 @@ def test_a_failed_redrive_is_a_failure_with_a_reason(cluster, console):
     console.open("queues", "/", "dead")
     console.click("Redrive")
     console.find("dialog [name=target]").send_keys("smal")
-    console.find(".preview", "'smal'")
-    console.submit(error="No message can be moved")
+    console.find(".preview", "will be moved.")
+    console.submit(error="moved.")
+    console.find("dialog", "Queue 'smal' does not exist.")
     console.find("dialog [name=target]").send_keys("l")
     console.find(".preview", "5 messages will be moved.")
     console.submit(error="Moved 2 of 5 messages. 3 messages cannot be moved. ")
@@ -188,6 +194,7 @@ def test_a_failed_redrive_is_a_failure_with_a_reason(cluster, console):
     assert (ready(cluster, "dead"), ready(cluster, "small")) == (3, 2)
 
 
+@pytest.mark.parametrize("cluster", [{"shard_unavailable_timeout": "5s"}], indirect=True)
 def test_a_redrive_to_a_frozen_node_is_no_success(cluster, console):
     dead_letters(cluster, 5)
     for name in "abcdefgh":
@@ -200,7 +207,7 @@ def test_a_redrive_to_a_frozen_node_is_no_success(cluster, console):
     console.find(".preview", "5 messages will be moved.")
     with cluster.paused(nodes[target]):
         console.submit(error="Moved 0 of 5 messages. ")
-        print(console.texts("dialog [role=alert]"))
+        console.find("dialog [role=alert]", nodes[target])
     assert console.texts(".toast") == []
     eventually(lambda: ready(cluster, "dead") == 5)
 
