@@ -114,9 +114,9 @@ class BrowseCommand final : public SessionCommand {
   }
 
   int finish(Console& console, const QueueScan& scan, std::uint64_t shown) const {
-    if (scan.corrupt() > 0) {
+    if (scan.unmatchable().corrupt > 0) {
       console.note(fmt::format("segue: skipped {}: corrupt on the node's disk",
-                               counted(scan.corrupt(), "message")));
+                               counted(scan.unmatchable().corrupt, "message")));
       return kExitRefused;
     }
     if (shown > 0) return kExitOk;

@@ -1,7 +1,9 @@
 #include <fmt/format.h>
 
 #include <cstdint>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "cli/commands/commands.h"
@@ -11,6 +13,7 @@
 #include "cli/messages/selection_notes.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
+#include "common/base/checksum.h"
 #include "common/base/clock.h"
 #include "common/base/random.h"
 #include "common/selection/queue_remover.h"
@@ -71,12 +74,13 @@ class ExportCommand final : public SessionCommand {
     // With --remove the exported messages no longer exist in the queue, so write the end marker
     // even after an interrupt to leave a valid export file.
     if (is_complete || remove_) {
-      if (!console.write(writer_.end(corrupt_)) || !console.sync()) return output_failed(console);
+      if (!console.write(writer_.end(skipped_.corrupt)) || !console.sync())
+        return output_failed(console);
       print_summary(console, remover.counts());
     }
     if (!status) return failed(console, session.error_of(status));
     if (!is_complete) return kExitInterrupted;
-    return corrupt_ + remover.counts().unknown > 0 ? kExitRefused : kExitOk;
+    return skipped_.corrupt + remover.counts().unknown > 0 ? kExitRefused : kExitOk;
   }
 
  private:
@@ -118,15 +122,37 @@ class ExportCommand final : public SessionCommand {
       if (!is_written) return {Code::kIoError, "cannot write the export"};
       show_scan_progress(console, writer_.totals().messages, "exported", scan);
     }
-    corrupt_ += scan.corrupt();
+    skipped_.corrupt += scan.unmatchable().corrupt;
+    skipped_.without_key += scan.unmatchable().without_key;
     return {};
+  }
+
+  /// Remembers a delayed message, and returns true when it is found again after it has become due.
+  bool was_exported_as_delayed(const FoundMessage& found) {
+    constexpr std::int64_t kSoonMs = 3'600'000;
+    constexpr std::size_t kMaxRemembered = 1'000'000;
+    const v1::Properties& properties = found.message.header.properties();
+    if (properties.delay_ms() == 0 && properties.deliver_at_ms() == 0) return false;
+    const std::uint64_t hash =
+        xxh3_64(found.message.body.view(), xxh3_64(found.message.header.ShortDebugString()));
+    const std::int64_t now_ms = SystemClock().wall_ms();
+    if (found.due_ms != 0) {
+      if (found.due_ms < now_ms + kSoonMs && due_soon_.size() < kMaxRemembered)
+        due_soon_.emplace(hash, found.due_ms);
+      return false;
+    }
+    const auto earliest = due_soon_.lower_bound({hash, 0});
+    if (earliest == due_soon_.end() || earliest->first != hash || earliest->second > now_ms)
+      return false;
+    due_soon_.erase(earliest);
+    return true;
   }
 
   /// Returns false on a write error.
   bool write_block(Console& console, const Matches& matches) {
-    if (matches.messages.empty()) return true;
     MessageBatchBuilder builder;
     for (const FoundMessage& found : matches.messages) {
+      if (!remove_ && was_exported_as_delayed(found)) continue;
       v1::MessageHeader header = found.message.header;
       header.clear_is_moved();
       header.clear_died_in();
@@ -136,6 +162,7 @@ class ExportCommand final : public SessionCommand {
       }
       builder.add(header.SerializeAsString(), found.message.body);
     }
+    if (builder.empty()) return true;
     if (matches.start.is_in_delayed) delayed_ += matches.messages.size();
     return console.write(writer_.block(builder.take())) && (!remove_ || console.sync());
   }
@@ -146,7 +173,7 @@ class ExportCommand final : public SessionCommand {
         fmt::format("segue: exported {} of '{}', {}{}", counted(totals.messages, "message"),
                     printable(queue_), human_bytes(totals.body_bytes),
                     delayed_ == 0 ? "" : fmt::format(", including {} delayed", grouped(delayed_))));
-    note_skipped(console, removed.held, corrupt_);
+    note_skipped(console, removed.held, skipped_);
     note_messages(console, removed.unknown,
                   "exported, but possibly also delivered or still in the queue");
   }
@@ -158,7 +185,9 @@ class ExportCommand final : public SessionCommand {
   MessageFilter filter_;
   ExportWriter writer_;
   std::uint64_t delayed_ = 0;
-  std::uint64_t corrupt_ = 0;
+  Unmatchable skipped_;
+  /// The hashes and due times of exported messages that may become due before the export ends.
+  std::multiset<std::pair<std::uint64_t, std::int64_t>> due_soon_;
 };
 
 }  // namespace

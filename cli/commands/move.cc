@@ -31,7 +31,8 @@ constexpr const char* kMoveDescription =
     "run reports how many may be affected. Ctrl-C finishes the messages in flight.\n\n"
     "Consumers keep working. Messages that are not moved keep their positions and delivery counts. "
     "Matches that a consumer holds are left alone and counted, but --copy includes them.\n\n"
-    "Exits with 1 if a matching message could not be moved, and with 3 if no message matched.\n\n"
+    "Exits with 1 if a matching message could not be moved, and with 3 if there was none to "
+    "move.\n\n"
     "Examples:\n"
     "  segue move orders-dlq\n"
     "  segue move orders-dlq --filter reason=rejected --count 100 --rate 20 --dry-run\n"
@@ -128,10 +129,11 @@ class MoveCommand final : public SessionCommand {
     note_messages(console, mover.removed().unknown,
                   "moved, but possibly also delivered from the source or still in it; a repeat "
                   "duplicates those that are");
-    note_skipped(console, mover.removed().held, scan.corrupt());
+    note_skipped(console, mover.removed().held, scan.unmatchable());
     if (status && source->delayed() > 0) note_delayed(console, session);
     if (!status) return failed(console, session.error_of(status));
-    if (mover.failed() + mover.removed().unknown + scan.corrupt() > 0) return kExitRefused;
+    if (mover.failed() + mover.removed().unknown + scan.unmatchable().corrupt > 0)
+      return kExitRefused;
     if (console.stop_requested()) return kExitInterrupted;
     return mover.attempted() == 0 ? kExitNothing : kExitOk;
   }
@@ -210,7 +212,7 @@ class MoveCommand final : public SessionCommand {
     json.field("without_origin", mover.without_origin());
     json.field("held", mover.removed().held).field("rerouted", counts.rerouted);
     json.field("unsure", mover.removed().unknown).field("repeated", counts.unknown);
-    json.field("unreadable", scan.corrupt());
+    json.field("unreadable", scan.unmatchable().corrupt);
     json.field("reason", counts.first_failure ? "" : counts.first_failure.to_string());
     json.key("destinations").begin_object();
     for (const auto& [destination, count] : counts.destinations) json.field(destination, count);

@@ -77,11 +77,11 @@ class PurgeCommand final : public SessionCommand {
     }
     console.end_progress();
     if (status || scan.scanned() > 0) print(console, counts);
-    note_skipped(console, counts.held, scan.corrupt());
+    note_skipped(console, counts.held, scan.unmatchable());
     note_messages(console, counts.unknown, "may or may not have been purged; repeat the command");
     if (!status) return failed(console, session.error_of(status));
     if (scan.has_more()) return kExitInterrupted;
-    return counts.unknown + scan.corrupt() > 0 ? kExitRefused : kExitOk;
+    return counts.unknown + scan.unmatchable().corrupt > 0 ? kExitRefused : kExitOk;
   }
 
   void print(Console& console, const QueueRemover::Counts& counts) const {

@@ -22,9 +22,12 @@ void note_written(Console& console, const QueueWriter::Counts& counts, std::stri
     console.note("segue: first reason: " + printable(counts.first_failure.to_string()));
 }
 
-void note_skipped(Console& console, std::uint64_t held, std::uint64_t corrupt) {
+void note_skipped(Console& console, std::uint64_t held, const Unmatchable& unmatchable) {
   note_messages(console, held, "left alone: held by a consumer or by another command");
-  note_messages(console, corrupt, "skipped: corrupt on the node's disk");
+  note_messages(console, unmatchable.corrupt, "skipped: corrupt on the node's disk");
+  note_messages(console, unmatchable.without_key,
+                "skipped: the key is unknown, because the original queue is deleted or not "
+                "visible; filter by a header instead");
 }
 
 void show_scan_progress(Console& console, std::uint64_t count, std::string_view done,

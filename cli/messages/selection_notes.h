@@ -13,8 +13,9 @@ namespace segue::cli {
 void note_messages(Console& console, std::uint64_t count, std::string_view what);
 /// Prints which messages were not stored, or lost their route. `done` is a word such as "moved".
 void note_written(Console& console, const QueueWriter::Counts& counts, std::string_view done);
-/// Prints how many matches a consumer has held, and how many messages were corrupt on disk.
-void note_skipped(Console& console, std::uint64_t held, std::uint64_t corrupt);
+/// Prints how many matches a consumer has held, and how many messages the filter could not be
+/// applied to.
+void note_skipped(Console& console, std::uint64_t held, const Unmatchable& unmatchable);
 /// Updates the progress line. `done` is a word such as "moved".
 void show_scan_progress(Console& console, std::uint64_t count, std::string_view done,
                         const QueueScan& scan);

@@ -221,7 +221,7 @@ Status MessageFilter::check_values() const {
 }
 
 bool MessageFilter::satisfies(const Condition& condition, const v1::MessageHeader& header,
-                              std::string_view body, const KeyOf& key_of) {
+                              std::string_view body) {
   const std::string_view field = condition.field;
   const std::string& value = condition.value;
   const v1::Properties& properties = header.properties();
@@ -232,7 +232,6 @@ bool MessageFilter::satisfies(const Condition& condition, const v1::MessageHeade
     return condition.present || ((!condition.text_only || found->second.has_string_value()) &&
                                  typed_text(found->second) == value);
   }
-  if (field == "key") return key_of(header) == value;
   if (field == "text") return contains_text(header, body, value);
   if (field == "exchange") return header.exchange() == value;
   if (field == "routing-key") return header.routing_key() == value || topic_or_key(header) == value;
@@ -247,7 +246,9 @@ bool MessageFilter::satisfies(const Condition& condition, const v1::MessageHeade
 bool MessageFilter::matches(const v1::MessageHeader& header, std::string_view body,
                             const KeyOf& key_of) const {
   return std::all_of(conditions_.begin(), conditions_.end(), [&](const Condition& condition) {
-    return satisfies(condition, header, body, key_of) != condition.negated;
+    if (condition.field != "key") return satisfies(condition, header, body) != condition.negated;
+    const std::optional<std::string> key = key_of(header);
+    return key && (*key == condition.value) != condition.negated;
   });
 }
 

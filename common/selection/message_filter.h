@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,7 +16,8 @@ namespace segue {
 /// satisfy all of them. kFilterHelp describes the syntax.
 class MessageFilter {
  public:
-  using KeyOf = std::function<std::string(const v1::MessageHeader&)>;
+  /// Returns nullopt if the key is unknown. The message then matches neither key= nor key!=.
+  using KeyOf = std::function<std::optional<std::string>(const v1::MessageHeader&)>;
 
   /// Adds conditions. Returns INVALID_CONFIG with the 1-based position of a syntax error.
   Status add(const std::vector<std::string>& expressions);
@@ -39,9 +41,9 @@ class MessageFilter {
   };
   struct Parser;
 
-  /// Ignores `condition.negated`.
+  /// Ignores `condition.negated`. Requires a field other than the key.
   static bool satisfies(const Condition& condition, const v1::MessageHeader& header,
-                        std::string_view body, const KeyOf& key_of);
+                        std::string_view body);
 
   std::vector<Condition> conditions_;
 };

@@ -38,7 +38,7 @@ Status QueueRemover::reserve(Matches& matches) {
 }
 
 Status QueueRemover::remove(Matches copied) {
-  if (reservation_ == 0) return {};
+  if (reservation_ == 0 || is_dry_run_) return {};
   const std::uint64_t wanted = copied.messages.size();
   const Result<Taken> taken = take(v1::TakeMessages::ACTION_REMOVE, copied);
   reservation_ = 0;
@@ -71,6 +71,9 @@ void QueueRemover::count_removed(const Matches& matches) {
 Result<QueueRemover::Taken> QueueRemover::take(v1::TakeMessages::Action action, Matches& matches) {
   Taken result;
   if (is_dry_run_) {
+    if (!matches.start.is_in_delayed && !matches.messages.front().state) {
+      return Status(Code::kNotImplemented, "the queue is a stream, which keeps its messages");
+    }
     result.held = std::erase_if(matches.messages, [](const FoundMessage& found) {
       return found.state == v1::BrowseOk::STATE_UNSETTLED;
     });
@@ -113,7 +116,9 @@ Status QueueRemover::refresh(v1::TakeMessages::Action action, Matches& matches) 
   SEGUE_ASSIGN_OR_RETURN(queue, session_.describe(queue_));
   // A transient queue may have lost the copied messages, and have equal ones in their positions.
   if (action == v1::TakeMessages::ACTION_REMOVE && !queue.durable()) matches.messages.clear();
-  QueueScan scan(session_, {.queue = queue_, .start = matches.start, .only_delayed = true});
+  QueueScan scan(
+      session_,
+      {.queue = queue_, .start = matches.start, .only_delayed = true, .includes_new = true});
   RangeSet unchanged;
   std::optional<std::uint64_t> generation;
   auto next = matches.messages.begin();

@@ -37,10 +37,9 @@ Status QueueScan::read_page() {
   std::string bodies;
   SEGUE_ASSIGN_OR_RETURN(reply, session_.request(request, bodies));
   const v1::BrowseOk& page = reply.browse_ok();
-  corrupt_ += page.corrupt();
+  unmatchable_.corrupt += page.corrupt();
   cursor_.partition = page.partition();
   cursor_.after = page.through();
-  page_ = {cursor_, page.lane(), page.generation(), {}};
 
   NumberRange wanted{0, UINT64_MAX};
   if (page.has_batch() && page.has_following() && !options_.includes_new) {
@@ -53,7 +52,10 @@ Status QueueScan::read_page() {
       cursor_.after += skipped->second - std::min(skipped->second, through);
     }
     if (through >= wanted.last) cursor_.after |= kBrowseSequenceMask;
+    cursor_.lane = page.lane();
+    cursor_.lane_end = wanted.last;
   }
+  page_ = {cursor_, page.lane(), page.generation(), {}};
   std::vector<StoredMessage> messages =
       messages_of(page.batch(), SharedBytes::from(std::move(bodies)));
   int index = 0;
@@ -81,7 +83,7 @@ std::optional<KeySource> QueueScan::key_source_for(const std::string& queue) {
   if (!is_new) return known->second;
   const Result<v1::QueueDescription> description = session_.describe(queue);
   if (description) {
-    known->second = key_source_of(*description);
+    known->second = key_source_of(*description).value_or(KeySource());
   } else if (description.status().code() != Code::kNotFound &&
              description.status().code() != Code::kAccessRefused) {
     key_error_ = description.status();
@@ -89,12 +91,17 @@ std::optional<KeySource> QueueScan::key_source_for(const std::string& queue) {
   return known->second;
 }
 
-std::string QueueScan::key_of(const v1::MessageHeader& header) {
+std::optional<std::string> QueueScan::key_of(const v1::MessageHeader& header) {
   std::optional<KeySource> source = key_source_for(options_.queue);
-  const std::optional<v1::MessageHeader> original = source ? std::nullopt : redriven({}, header);
+  std::optional<v1::MessageHeader> original;
+  if (source && source->kind() == KeySource::Kind::kGroupId) original = redriven({}, header);
   if (original) source = key_source_for(original->direct_queue());
+  if (!source) {
+    ++unmatchable_.without_key;
+    return std::nullopt;
+  }
   const std::string serialized = (original ? *original : header).SerializeAsString();
-  return header_text(source.value_or(KeySource()).find(serialized));
+  return header_text(source->find(serialized));
 }
 
 }  // namespace segue

@@ -26,6 +26,15 @@ struct ScanCursor {
   bool is_in_delayed = false;
   std::uint64_t partition = 0;  // see v1::Browse
   std::uint64_t after = 0;
+  /// The lane that was read last, or 0, and the sequence number at which the scan ends it.
+  std::uint64_t lane = 0;
+  std::uint64_t lane_end = 0;
+};
+
+/// The messages that a QueueScan could not compare with its filter.
+struct Unmatchable {
+  std::uint64_t corrupt = 0;
+  std::uint64_t without_key = 0;  // dead letters whose original queue is deleted or not visible
 };
 
 /// Matching messages from one page of a queue.
@@ -57,7 +66,9 @@ class QueueScan {
 
   /// `session` must outlive the scan.
   QueueScan(MessageSession& session, Options options)
-      : session_(session), options_(std::move(options)), cursor_(options_.start) {}
+      : session_(session), options_(std::move(options)), cursor_(options_.start) {
+    if (cursor_.lane != 0) last_sequences_[cursor_.lane] = cursor_.lane_end;
+  }
 
   bool has_more() const { return has_more_ || !unread_.empty(); }
   /// Returns up to `max_count` further matches, and never more than one v1::TakeMessages can take.
@@ -70,14 +81,14 @@ class QueueScan {
   ScanCursor cursor() const { return unread_.empty() ? cursor_ : page_.start; }
   /// Returns the number of messages that were compared with the filter.
   std::uint64_t scanned() const { return scanned_; }
-  /// Returns the number of messages that were skipped, because they are corrupt on disk.
-  std::uint64_t corrupt() const { return corrupt_; }
+  const Unmatchable& unmatchable() const { return unmatchable_; }
 
  private:
   Status read_page();
   /// Returns the key of a message. In a queue without a key source, a dead letter has the key that
   /// it had in its last queue.
-  std::string key_of(const v1::MessageHeader& header);
+  std::optional<std::string> key_of(const v1::MessageHeader& header);
+  /// Returns nullopt if the queue cannot be described.
   std::optional<KeySource> key_source_for(const std::string& queue);
 
   MessageSession& session_;
@@ -90,7 +101,7 @@ class QueueScan {
   std::map<std::string, std::optional<KeySource>> key_sources_;
   Status key_error_;
   std::uint64_t scanned_ = 0;
-  std::uint64_t corrupt_ = 0;
+  Unmatchable unmatchable_;
 };
 
 }  // namespace segue

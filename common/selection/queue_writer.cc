@@ -64,16 +64,20 @@ QueueWriter::Destination& QueueWriter::destination_of(const std::string& queue) 
   Destination& destination = destinations_[queue];
   if (std::exchange(destination.is_described, true)) return destination;
   const Result<v1::QueueDescription> found = session_.describe(queue);
+  destination.is_missing = found.status().code() == Code::kNotFound;
   // If the queue is missing or unavailable, the publish reports that.
   if (!found) return destination;
   const auto source = key_source_of(*found);
   destination.may_use_routing_key =
       source ? source->kind() == KeySource::Kind::kRoutingKey : !found->available();
-  if (options_.may_displace || found->has_stream() || !found->available() ||
+  if (options_.may_displace || found->has_stream() || !found->available()) return destination;
+  // A limit applies to each partition, so a partitioned queue that rejects decides for itself.
+  if (!found->partitions().empty() &&
       setting_of(*found, kOverflow.name).string_value().starts_with("reject-publish"))
     return destination;
   destination.free_messages = room_below(setting_of(*found, kMaxLength.name), found->ready());
-  destination.free_bytes = room_below(setting_of(*found, kMaxLengthBytes.name), found->bytes());
+  destination.free_bytes =
+      room_below(setting_of(*found, kMaxLengthBytes.name), found->ready_bytes());
   return destination;
 }
 
@@ -109,12 +113,14 @@ Result<bool> QueueWriter::choose_route(v1::MessageHeader& header) {
 
 Status QueueWriter::take_room(const StoredMessage& message) {
   const v1::MessageHeader& header = message.header;
-  if (header.direct_queue().empty() || header.properties().deliver_at_ms() != 0) return {};
+  if (header.direct_queue().empty()) return {};
+  if (const auto full = full_.find(header.direct_queue()); full != full_.end()) return full->second;
   Destination& destination = destination_of(header.direct_queue());
+  if (options_.is_dry_run && destination.is_missing) return {Code::kNoRoute, "no such queue"};
+  if (header.properties().deliver_at_ms() != 0) return {};  // it takes no room until it is due
   if (destination.free_messages == 0 || destination.free_bytes < message.body.size()) {
-    destination.free_messages = 0;  // a smaller message must not overtake this one
-    return {Code::kQueueFull, destination_name(header) +
-                                  " is full and would drop its oldest messages (x-max-length)"};
+    return {Code::kQueueFull,
+            destination_name(header) + " is full and would drop or reject messages (x-max-length)"};
   }
   --destination.free_messages;
   destination.free_bytes -= message.body.size();
@@ -127,6 +133,9 @@ void QueueWriter::count(const v1::MessageHeader& header, const Status& outcome) 
     ++counts_.destinations[destination_name(header)];
     return;
   }
+  if (outcome.code() == Code::kQueueFull || outcome.code() == Code::kShardBlocked ||
+      outcome.code() == Code::kResourceError)
+    full_.emplace(header.direct_queue(), outcome);
   Status failure = outcome;
   if (outcome.code() == Code::kNoRoute) {
     ++counts_.unroutable;

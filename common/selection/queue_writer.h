@@ -16,7 +16,7 @@ class QueueWriter {
   struct Options {
     /// Counts the messages that would be stored, and publishes nothing.
     bool is_dry_run = false;
-    /// Lets a queue at its length limit drop its oldest messages, instead of refusing the new ones.
+    /// Also publishes to a queue at its length limit, which may drop its oldest messages.
     bool may_displace = false;
   };
   struct Counts {
@@ -46,9 +46,10 @@ class QueueWriter {
  private:
   struct Destination {
     bool is_described = false;
+    bool is_missing = false;
     /// False if the queue's key source is known not to be the routing key.
     bool may_use_routing_key = true;
-    /// The room that is left before the queue drops its oldest messages.
+    /// The room that is left below the queue's length limits.
     std::uint64_t free_messages = UINT64_MAX;
     std::uint64_t free_bytes = UINT64_MAX;
   };
@@ -65,6 +66,9 @@ class QueueWriter {
   bool keeps_any_route_ = false;
   std::map<std::string, std::string> refusals_;  // by serialized route; empty for a permitted one
   std::map<std::string, Destination> destinations_;
+  /// The queues that have lacked room, with the error. They get no further messages, which would
+  /// overtake the refused ones.
+  std::map<std::string, Status> full_;
 };
 
 }  // namespace segue

@@ -137,10 +137,14 @@ Result<Selection> read_selection(Members& members) {
   if (selection.id && !expressions.empty()) return bad_request("specify either id or filter");
   if (after.empty()) return selection;
   const std::vector<std::string_view> parts = split(after, '.');
-  if (parts.size() != 3) return bad_request("after must be the member `next` of the last reply");
-  SEGUE_ASSIGN_OR_RETURN(partition, parse_number("after", parts[1]));
-  SEGUE_ASSIGN_OR_RETURN(position, parse_number("after", parts[2]));
-  selection.start = {parts[0] == "d", partition, position};
+  if (parts.size() != 5) return bad_request("after must be the member `next` of the last reply");
+  ScanCursor& start = selection.start.emplace();
+  start.is_in_delayed = parts[0] == "d";
+  std::size_t part = 0;
+  for (std::uint64_t* number : {&start.partition, &start.after, &start.lane, &start.lane_end}) {
+    SEGUE_ASSIGN_OR_RETURN(parsed, parse_number("after", parts[++part]));
+    *number = parsed;
+  }
   return selection;
 }
 
@@ -177,8 +181,8 @@ Status act_on_matches(MessageSession& session, const Call& call, const Selection
     SEGUE_RETURN_IF_ERROR(act(matches));
   }
   const ScanCursor next = scan.cursor();
-  json.field("next",
-             fmt::format("{}.{}.{}", next.is_in_delayed ? "d" : "r", next.partition, next.after));
+  json.field("next", fmt::format("{}.{}.{}.{}.{}", next.is_in_delayed ? "d" : "r", next.partition,
+                                 next.after, next.lane, next.lane_end));
   json.field("more", scan.has_more());
   return {};
 }

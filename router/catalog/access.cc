@@ -4,6 +4,7 @@
 
 #include <iterator>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -286,6 +287,32 @@ Status check_binding(const CatalogState& catalog, const Rights& user, const std:
   return check_topic(catalog, user, vhost, Right::kRead, binding.exchange(), binding.routing_key());
 }
 
+/// Returns the exchanges as whose topic a routing key in this queue can appear: the dead-letter
+/// exchange, and the exchanges from which an MQTT subscriber receives.
+std::set<std::string> topic_exchanges_of(const CatalogState& catalog, const std::string& vhost,
+                                         const std::string& name, RoutingBudget& budget) {
+  std::set<std::string> exchanges;
+  const v1::QueueDefinition* const queue = catalog.find_queue(vhost, name);
+  if (queue == nullptr) return exchanges;
+  if (text_of(*queue, kDeadLetterRoutingKey).empty()) {
+    exchanges.insert(text_of(*queue, kDeadLetterExchange));
+    // Assume that each policy may apply, because matching their patterns can take milliseconds.
+    for (const v1::PolicyDefinition* policy : catalog.policies().list(vhost, "", SIZE_MAX)) {
+      const auto exchange = string_argument(policy->definition(), "dead-letter-exchange");
+      if (exchange && !policy->definition().contains("dead-letter-routing-key"))
+        exchanges.emplace(*exchange);
+      budget.spend(1);
+    }
+  }
+  if (is_mqtt_session_queue(name) || name.starts_with(kMqttSharePrefix)) {
+    for (const std::uint64_t binding : catalog.bindings_to(vhost, name))
+      exchanges.insert(catalog.find_binding(binding)->exchange());
+    budget.spend(catalog.bindings_to(vhost, name).size());
+  }
+  exchanges.erase("");
+  return exchanges;
+}
+
 /// Checks that a user who is not anonymous may publish to the header's exchange and routing keys.
 Status check_route(const CatalogState& catalog, const Principal& principal,
                    const std::string& vhost, const v1::MessageHeader& header,
@@ -300,7 +327,12 @@ Status check_route(const CatalogState& catalog, const Principal& principal,
                           !user.has_role(kMonitoringTag);
     return is_reply ? Status() : rights.publish("", key).status();
   };
+  std::set<std::string> onward;  // the exchanges that a moved message's keys can reach later
   const auto check_key = [&](const std::string& key) {
+    for (const std::string& next : onward) {
+      if (key != header.direct_queue())
+        SEGUE_RETURN_IF_ERROR(check_topic(catalog, user, vhost, Right::kWrite, next, key));
+    }
     return exchange.empty() ? check_queue(key)
                             : check_topic(catalog, user, vhost, Right::kWrite, exchange, key);
   };
@@ -314,6 +346,7 @@ Status check_route(const CatalogState& catalog, const Principal& principal,
     if (!header.is_moved() || !is_public || is_internal_queue(queue))
       return refused(rights.administrator("enqueuing with a preserved route").message());
     SEGUE_RETURN_IF_ERROR(check_queue(queue));
+    onward = topic_exchanges_of(catalog, vhost, queue, budget);
   }
   if (!exchange.empty()) SEGUE_RETURN_IF_ERROR(rights.exchange(Right::kWrite, exchange).status());
   SEGUE_RETURN_IF_ERROR(check_key(header.routing_key()));

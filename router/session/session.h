@@ -155,7 +155,7 @@ class Session {
   std::uint64_t shared_bytes() const { return own_bodies_ == nullptr ? 0 : own_bodies_->used(); }
   /// Returns the part of shared_bytes() that is not for a consumer, such as the results of gets.
   std::uint64_t reply_bytes() const { return reply_bodies_ == nullptr ? 0 : reply_bodies_->used(); }
-  /// Returns the number of messages sent to the session's consumers.
+  /// Returns the number of messages sent to the session's consumers and gets.
   std::uint64_t delivered() const { return delivered_; }
   /// Returns when the client last settled a delivery, or was reported to have received one.
   TimePoint consumed_at() const { return consumed_at_; }

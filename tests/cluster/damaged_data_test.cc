@@ -67,9 +67,9 @@ TEST_F(DamagedData, ExportWithRemoveReportsSkippedMessages) {
   start_node();
   Process process("segue", {"export", "q", "--remove", "-r", cluster_.endpoint("r1")});
   EXPECT_EQ(process.wait(kLong), 1) << process.stderr_text();
-  EXPECT_NE(process.stderr_text().find("skipped 1 message"), std::string::npos)
+  EXPECT_NE(process.stderr_text().find("1 message skipped"), std::string::npos)
       << process.stderr_text();
-  EXPECT_EQ(ready(), 0u);
+  EXPECT_EQ(ready(), 1u);  // only exported messages are removed
 }
 
 TEST_F(DamagedData, CorruptCheckpointPreventsStartupUntilRepaired) {

@@ -59,7 +59,7 @@ UNSUPPORTED = {
                {"name": "bad", "vhost": "/", "arguments": {"x-max-length": HUGE}}, {"name": "q", "vhost": LONG}],
     "exchanges": [{"name": "hash", "vhost": "/", "type": "x-consistent-hash"}],
     "bindings": [binding("amq.rabbitmq.trace", "q"), binding("amq.fanout", "amq.rabbitmq.trace", "exchange"),
-                 binding("amq.match", "q", key={"$x": 1}), binding("amq.fanout", "bad"), binding("hash", "q"),
+                 binding("amq.match", "q", key={"$bytes": 1}), binding("amq.fanout", "bad"), binding("hash", "q"),
                  binding("amq.fanout", "q")],
 }
 

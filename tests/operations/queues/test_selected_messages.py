@@ -191,6 +191,42 @@ def test_a_move_ends_although_its_messages_keep_returning(broker):
     publish(broker, queue, [bytes(10_000)] * 300)
     eventually(lambda: status(broker, dead)["messages_ready"] == 300)
     assert run(broker, "move", dead)["moved"] == 300
+    eventually(lambda: status(broker, dead)["messages_ready"] == 300)
+    moved, page = 0, {"more": True, "next": ""}
+    while page["more"] and moved <= 300:
+        page = broker.api("POST", f"queues/%2F/{dead}/redrive", {"count": 70, "after": page["next"]}).json
+        moved += page["moved"]
+    assert moved == 300
+
+
+@pytest.mark.parametrize("overflow", ["drop-head", "reject-publish"])
+def test_a_move_into_a_full_queue_keeps_the_order(broker, overflow):
+    source, target = declare(broker), declare(broker, max_length=100, overflow=overflow)
+    sent = [b"%01000d" % number for number in range(3000)]
+    publish(broker, source, sent)
+    worker = open_channel(broker)
+    worker.consume(target)
+    moved = run(broker, "move", source, "--to-queue", target, code=1)["moved"]
+    assert bodies(take(worker, moved)) == sent[:moved] and status(broker, source)["messages"] == 3000 - moved
+    worker.connection.close()
+
+
+def test_a_dead_letter_whose_key_is_unknown_matches_no_key(broker):
+    dead = declare(broker)
+    queue = filled(broker, 10, dead_letter_exchange="", dead_letter_routing_key=dead, **BY_CUSTOMER)
+    dead_letters(broker, queue, dead, 10)
+    purge = "queue", "purge", dead, "--filter", "key!=c1"
+    assert run(broker, *purge, "--dry-run")["messages"] == 8
+    broker.segue("queue", "delete", queue)
+    assert run(broker, *purge)["messages"] == 0
+
+
+def test_an_export_has_one_copy_of_a_message_that_becomes_due_meanwhile(broker):
+    queue = declare(broker)
+    broker.segue("publish", "--queue", queue, "--delay", "2s", stdin="x" * 500_000)
+    export = broker.spawn("export", queue, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=False)
+    eventually(lambda: status(broker, queue)["messages_ready"] == 1)
+    assert b"exported 1 message " in export.communicate(timeout=TIMEOUT)[1]
 
 
 def test_a_move_empties_the_partitions_of_a_resize(broker):
@@ -272,6 +308,17 @@ def test_nobody_forges_a_topic_or_a_user_by_moving(make_cluster):
     assert "1 message got the default exchange" in refusal(cluster, "move", source, "--to-queue", plain)
     assert routes(plain) == [("amq.topic", "ann"), ("", plain)]
     assert [item["properties"]["user_id"] for item in browse(cluster, source)] == ["root"]
+
+    waiting = declare(cluster)
+    cluster.login = "root", "root"
+    cluster.api("PUT", "policies/%2F/p", {"pattern": waiting, "definition": {"dead-letter-exchange": "amq.topic"}})
+    cluster.login = "ann", "ann"
+    fanned = declare(cluster)
+    cluster.api("POST", f"bindings/%2F/e/amq.fanout/q/{fanned}", {})
+    for topic in "ann", "root":
+        cluster.api("POST", "exchanges/%2F/amq.fanout/publish", {"routing_key": topic, "payload": ""})
+    cluster.segue("move", fanned, "--to-queue", waiting)
+    assert routes(waiting) == [("amq.fanout", "ann"), ("", waiting)]
 
     dead, target = declare(cluster), declare(cluster)
     for topic in "ann", "root":

@@ -180,7 +180,8 @@ class MessageGroupsProperty : public MessageGroupsTest {
     const NumberRange wanted{first, first + pick(6)};
     send_take(kQueue, v1::TakeMessages::ACTION_RESERVE, 1, wanted);
     for (std::uint64_t steps = pick(6); steps > 0 && !HasFatalFailure(); --steps) {
-      pick(2) == 0 ? do_settle() : do_subscribe();
+      do_settle();
+      if (pick(2) == 0) do_subscribe();
       run_iteration();
       check_deliveries();
     }
@@ -302,7 +303,8 @@ class MessageGroupsProperty : public MessageGroupsTest {
         if (pick(12) == 0) do_restart();
         return;
       case 9:
-        return durable_ ? do_take() : do_settle();
+        if (durable_) return do_take();
+        return do_settle();
       default:
         return do_settle();
     }

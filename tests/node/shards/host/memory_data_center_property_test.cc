@@ -380,7 +380,8 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
       case 2:
         return do_publish();
       case 3:
-        return reserves_ ? do_take() : do_publish();
+        if (reserves_) return do_take();
+        return do_publish();
       case 4:
       case 5:
         return do_subscribe();
