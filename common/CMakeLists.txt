@@ -58,7 +58,7 @@ endif()
 segue_install_common()
 
 segue_library(segue_common FOLDERS crypto json/reader config catalog routing rules selection monitoring definitions json/objects
-  COLD crypto json config catalog rules selection definitions
+  COLD crypto json config catalog rules definitions
   LIBRARIES segue_zmq PkgConfig::PCRE2 PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp)
 # Embeds the settings of the default broker. See config/default_broker.h.
 set(packaged_config_file ${PROJECT_SOURCE_DIR}/deploy/debian/cluster.yaml)

@@ -91,7 +91,8 @@ class ImportCommand final : public SessionCommand {
     if (counts.stored > stored_prefix_)
       advice +=
           fmt::format("; a repeat will duplicate {}", grouped(counts.stored - stored_prefix_));
-    console.note(fmt::format("segue: imported {}{}", counted(counts.stored, "message"), advice));
+    console.note(fmt::format("segue: imported {}, and stopped{}", counted(counts.stored, "message"),
+                             advice));
     return code;
   }
 

@@ -20,7 +20,8 @@ constexpr const char* kPurgeDescription =
     "Removes the messages that are ready or in retry backoff. Messages that a consumer holds are "
     "kept.\n\n"
     "With --filter, removes only the matching messages, and also matching delayed ones. The other "
-    "messages and the consumers are not affected. The command can be interrupted and repeated.\n\n"
+    "messages and the consumers are not affected. The command can be interrupted and repeated. "
+    "It exits with 1 if a match may remain, for example because a consumer holds it.\n\n"
     "Examples:\n"
     "  segue queue purge orders\n"
     "  segue queue purge orders --filter key=customer-42 --dry-run\n"
@@ -81,7 +82,8 @@ class PurgeCommand final : public SessionCommand {
     note_messages(console, counts.unknown, "may or may not have been purged; repeat the command");
     if (!status) return failed(console, session.error_of(status));
     if (scan.has_more()) return kExitInterrupted;
-    return counts.unknown + scan.unmatchable().corrupt > 0 ? kExitRefused : kExitOk;
+    const std::uint64_t left = dry_run_ ? 0 : counts.held + counts.unknown;
+    return left + scan.unmatchable().corrupt > 0 ? kExitRefused : kExitOk;
   }
 
   void print(Console& console, const QueueRemover::Counts& counts) const {

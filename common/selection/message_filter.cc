@@ -1,6 +1,7 @@
 #include "common/selection/message_filter.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -25,6 +26,9 @@ constexpr std::array<std::string_view, 19> kFilterFields = {
     "error",    "dead-since",  "dead-before", "content-type", "content-encoding", "correlation-id",
     "reply-to", "message-id",  "group-id",    "type",         "user-id",          "app-id",
     "priority"};
+
+constexpr std::array<std::string_view, 4> kDeathReasons = {"rejected", "expired", "maxlen",
+                                                           "delivery_limit"};
 
 std::string known_fields() {
   std::string names = "header.NAME";
@@ -91,7 +95,7 @@ const char* const kFilterHelp =
     "  header.NAME, !header.NAME               the header is present, or absent\n"
     "  header.NAME=VALUE, header.NAME!=VALUE   compare a header\n"
     "  FIELD=VALUE, FIELD!=VALUE               compare a field\n"
-    "  key=VALUE                               the key, as x-key-source selects it\n"
+    "  key=VALUE                               the group id, or what x-key-source names\n"
     "  text=VALUE                              VALUE occurs in the body, an id or a header\n"
     "  reason=VALUE, last-reason=VALUE         why it was first or last dead-lettered\n"
     "  error=VALUE                             VALUE occurs in a consumer's reason\n"
@@ -209,6 +213,12 @@ void MessageFilter::require(std::string field, std::string value) {
 
 Status MessageFilter::check_values() const {
   for (const Condition& condition : conditions_) {
+    if (condition.field.ends_with("reason") && !condition.value.empty() &&
+        std::count(kDeathReasons.begin(), kDeathReasons.end(), condition.value) == 0) {
+      return {Code::kInvalidConfig,
+              fmt::format("unknown reason {}; expected one of {}", in_quotes(condition.value),
+                          fmt::join(kDeathReasons, ", "))};
+    }
     if (condition.present || !condition.value.empty()) continue;
     if (condition.field == "text") return {Code::kInvalidConfig, "the filter on text is empty"};
     if (condition.text_only) continue;

@@ -24,8 +24,8 @@ class MessageFilter {
   /// Adds the condition FIELD=VALUE, unless `value` is empty. Requires a field that holds text.
   void require(std::string field, std::string value);
   bool empty() const { return conditions_.empty(); }
-  /// Fails if a condition may select far more than was meant, as it does when a shell variable is
-  /// unset. Call before removing messages.
+  /// Fails if a condition may select far more than was meant, as it does after a typo or with an
+  /// unset shell variable. Call before removing messages.
   Status check_values() const;
   bool matches(const v1::MessageHeader& header, std::string_view body, const KeyOf& key_of) const;
 

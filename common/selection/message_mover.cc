@@ -9,6 +9,8 @@ Status MessageMover::move(Matches matches) {
   if (!options_.copy) SEGUE_RETURN_IF_ERROR(remover_.reserve(matches));
   std::vector<StoredMessage> copies;
   std::vector<FoundMessage> originals;
+  copies.reserve(matches.messages.size());
+  originals.reserve(matches.messages.size());
   for (FoundMessage& found : std::exchange(matches.messages, {})) {
     std::optional<v1::MessageHeader> header = redriven(options_.plan, found.message.header);
     if (!header) {

@@ -39,6 +39,7 @@ std::vector<bool> QueueWriter::write(std::vector<StoredMessage> messages) {
   };
   std::vector<Sent> sent;
   std::vector<StoredMessage> accepted;
+  accepted.reserve(messages.size());
   for (std::size_t i = 0; i < messages.size(); ++i) {
     const Result<bool> is_rerouted = choose_route(messages[i].header);
     const Status status = is_rerouted ? take_room(messages[i]) : is_rerouted.status();

@@ -212,6 +212,9 @@ Reply delete_queue(Call& call) {
 }
 
 Reply purge_queue(Call& call) {
+  if (!call.url.filters.empty() || call.flag("dry_run"))
+    return bad_request(
+        "a purge has no filter and no dry run; send them in the body of POST remove");
   v1::Request request;
   request.mutable_queue_purge()->set_name(call["queue"]);
   return change(call, request);

@@ -125,7 +125,10 @@ struct Selection {
   bool is_dry_run = false;
 };
 
-Result<Selection> read_selection(Members& members) {
+Result<Selection> read_selection(const Call& call, Members& members) {
+  // Ignoring a filter or a dry run would affect messages that the caller has not meant.
+  if (!call.url.query.empty())
+    return bad_request("this request takes its parameters in the JSON body, not in the URL");
   Selection selection;
   const std::vector<std::string> expressions = members.texts("filter");
   if (members.has("id")) selection.id = members.text("id");
@@ -229,7 +232,7 @@ Reply redrive_messages(Call& call) {
   members.only({"count", "to_queue", "id", "filter", "dry_run", "after"});
   MessageMover::Options options;
   if (const std::string to = members.text("to_queue", ""); !to.empty()) options.plan.to_queue = to;
-  const Result<Selection> selection = read_selection(members);
+  const Result<Selection> selection = read_selection(call, members);
   if (!selection) return selection.status();
   if (options.plan.to_queue == call["queue"]) return bad_request("to_queue must be another queue");
   options.dry_run = selection->is_dry_run;
@@ -262,7 +265,7 @@ Reply remove_messages(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(body, call.body());
   Members members(body, "body");
   members.only({"count", "id", "filter", "dry_run", "after"});
-  Result<Selection> selection = read_selection(members);
+  Result<Selection> selection = read_selection(call, members);
   if (!selection) return selection.status();
   if (!selection->id && selection->filter.empty())
     return bad_request("the filter is empty; to remove all messages, purge the queue");

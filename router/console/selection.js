@@ -80,7 +80,7 @@ function actOnMatches(url, filter, {past, ifUnknown, request = () => ({}), text,
 
 export const redriveMatches = (queueUrl, filter) => actOnMatches(`${queueUrl}/redrive`, filter, {
   title: filter.length ? 'Redrive the matching dead letters?' : 'Redrive dead letters?',
-  text: 'Each dead letter returns to the queue that dead-lettered it.',
+  text: 'By default, each dead letter returns to the queue that dead-lettered it.',
   fields: [
     input('limit', 'At most', {type: 'number', min: 1, placeholder: 'All'}),
     input('target', 'To another queue instead', {placeholder: 'Optional'}),

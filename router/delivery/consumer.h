@@ -61,7 +61,8 @@ struct Subscription {
   std::uint64_t last_tag() const { return base + delivered; }
   /// Returns the node's number of the oldest delivery that is not settled, or 0 if there is none.
   std::uint64_t oldest_unsettled() const {
-    const std::uint64_t number = settled.contains(1) ? settled.front().last + 1 : 1;
+    const bool has_prefix = !settled.empty() && settled.front().first == 1;
+    const std::uint64_t number = has_prefix ? settled.front().last + 1 : 1;
     return number <= delivered ? number : 0;
   }
   void add_settled(NumberRange numbers);

@@ -10,7 +10,7 @@ template <typename T>
 class Lazy {
  public:
   bool allocated() const { return value_ != nullptr; }
-  const T& operator*() const { return value_ ? *value_ : empty(); }
+  const T& operator*() const { return value_ ? *value_ : kEmpty; }
   const T* operator->() const { return &**this; }
   /// Returns the value for writing, allocating it if necessary.
   T& edit() {
@@ -22,10 +22,7 @@ class Lazy {
   }
 
  private:
-  static const T& empty() {
-    static const T value{};
-    return value;
-  }
+  static inline const T kEmpty{};
 
   std::unique_ptr<T> value_;
 };

@@ -51,7 +51,8 @@ TEST(MessageFilter, RefusesToRemoveByAnEmptyValue) {
     MessageFilter filter;
     return filter.add({expression}) && filter.check_values();
   };
-  for (const char* const empty : {"", "key=", "key!=", "header.a=", "text=", "text=\"\""})
+  for (const char* const empty :
+       {"", "reason!=expird", "key=", "key!=", "header.a=", "text=", "text=\"\""})
     EXPECT_FALSE(may_remove(empty)) << empty;
   for (const char* const meant : {"key=\"\"", "key=a", "header.a"})
     EXPECT_TRUE(may_remove(meant)) << meant;

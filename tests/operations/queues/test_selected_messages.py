@@ -79,6 +79,7 @@ def test_a_move_passes_a_worker_that_holds_the_key(broker, arguments):
     result = run(broker, "move", queue, "--to-queue", trash, "--filter", f"key=c{customer}")
     assert (result["moved"], result["held"]) == (39, 1)
     assert [held, *contents(broker, trash)] == orders(200, customer)
+    assert run(broker, "queue", "purge", queue, "--filter", f"key=c{customer}", code=1)["held"] == 1
     worker = open_channel(broker, prefetch=10)
     worker.consume(queue)
     others = take(worker, 160)
@@ -133,6 +134,8 @@ def test_an_empty_filter_removes_nothing(broker, expression):
     broker.segue("export", queue, "--remove", "--filter", expression, code=64)
     for body in {"filter": [expression]}, {"filter": []}, {}:
         broker.api("POST", f"queues/%2F/{queue}/remove", body, status=400)
+    broker.api("POST", f"queues/%2F/{queue}/remove?dry_run=true", {"filter": ["key=c0"]}, status=400)
+    broker.api("DELETE", f"queues/%2F/{queue}/contents?filter=key=c0", status=400)
     assert contents(broker, queue) == orders(5)
 
 
