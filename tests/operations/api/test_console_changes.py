@@ -178,20 +178,19 @@ def test_a_second_click_redrives_nothing(cluster, console):
 
 def test_a_failed_redrive_is_a_failure_with_a_reason(cluster, console):
     dead_letters(cluster, 5)
-    declare(cluster, "small", **{"x-max-length": 2, "x-overflow": "reject-publish"})
+    declare(cluster, "small", **{"x-max-length": 5, "x-overflow": "reject-publish"})
     console.open("queues", "/", "dead")
     console.click("Redrive")
     console.find("dialog [name=target]").send_keys("smal")
-    console.find(".preview", "will be moved.")
-    console.submit(error="moved.")
-    console.find("dialog", "Queue 'smal' does not exist.")
+    console.find(".preview", "Queue 'smal' does not exist.")
+    console.submit(error="No message can be moved.")
     console.find("dialog [name=target]").send_keys("l")
     console.find(".preview", "5 messages will be moved.")
-    console.submit(error="Moved 2 of 5 messages. 3 messages cannot be moved. ")
-    assert "overflow" in console.find("dialog [role=alert]").text.lower()
-    console.find(".preview", "3 messages will be moved.")
+    publish(cluster, "small", 3)
+    console.submit(error="Moved 2 of 5 messages. 3 messages cannot be moved. Queue 'small' is full")
+    console.find(".preview", "0 messages will be moved.")
     assert console.texts(".toast") == []
-    assert (ready(cluster, "dead"), ready(cluster, "small")) == (3, 2)
+    assert (ready(cluster, "dead"), ready(cluster, "small")) == (3, 5)
 
 
 @pytest.mark.parametrize("cluster", [{"shard_unavailable_timeout": "5s"}], indirect=True)

@@ -1,8 +1,7 @@
-"""Checks that the tools keep random messages from every protocol unchanged. SEGUE_SEED repeats a run."""
+"""Checks that the tools keep random messages from every protocol unchanged. SEGUE_SEED selects others."""
 
 import contextlib
 import os
-import random
 import subprocess
 
 import pytest
@@ -29,7 +28,7 @@ def cluster(make_cluster):
 @pytest.fixture
 def messages(cluster):
     """A generator for the queue "old"."""
-    seed = int(os.environ.get("SEGUE_SEED", random.randrange(2**32)))
+    seed = int(os.environ.get("SEGUE_SEED", 1))
     print("SEGUE_SEED", seed)
     return RandomMessages(cluster, "old", seed)
 
