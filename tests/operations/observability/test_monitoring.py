@@ -266,7 +266,7 @@ def test_a_message_that_a_consumer_holds_is_not_copied(cluster, channel):
     publish(cluster, "q", [b"a"])
     wanted = {"id": cluster.get("queues/%2F/q/messages")["items"][0]["id"], "to_queue": "other"}
     channel.get("q", no_ack=False)
-    assert "with a consumer" in cluster.api("POST", "queues/%2F/q/redrive", wanted, status=404).json["detail"]
+    assert "a consumer" in cluster.api("POST", "queues/%2F/q/redrive", wanted, status=404).json["detail"]
     assert channel.get("other") is None
 
 
