@@ -83,7 +83,8 @@ class PurgeCommand final : public SessionCommand {
     if (!status) return failed(console, session.error_of(status));
     if (scan.has_more()) return kExitInterrupted;
     const std::uint64_t left = dry_run_ ? 0 : counts.held + counts.unknown;
-    return left + scan.unmatchable().corrupt > 0 ? kExitRefused : kExitOk;
+    const Unmatchable& skipped = scan.unmatchable();
+    return left + skipped.corrupt + skipped.without_key > 0 ? kExitRefused : kExitOk;
   }
 
   void print(Console& console, const QueueRemover::Counts& counts) const {

@@ -221,7 +221,7 @@ def test_a_dead_letter_whose_key_is_unknown_matches_no_key(broker):
     purge = "queue", "purge", dead, "--filter", "key!=c1"
     assert run(broker, *purge, "--dry-run")["messages"] == 8
     broker.segue("queue", "delete", queue)
-    assert run(broker, *purge)["messages"] == 0
+    assert run(broker, *purge, code=1)["messages"] == 0
 
 
 def test_an_export_has_one_copy_of_a_message_that_becomes_due_meanwhile(broker):
