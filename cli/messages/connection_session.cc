@@ -107,7 +107,7 @@ std::vector<Status> ConnectionSession::publish(const std::vector<StoredMessage>&
     const auto settled = std::exchange(settled_, {});
     lock.unlock();
     if (settled.empty() && patience.has_ended()) break;
-    // An unroutable message is listed again as confirmed, so only its first outcome counts.
+    // The broker also confirms an unroutable message. Keep NO_ROUTE, which is listed first.
     for (const auto& [seqs, outcome] : settled) {
       patience.on_progress();
       for (auto at = open.lower_bound(seqs.first); at != open.end() && at->first <= seqs.last;

@@ -37,7 +37,7 @@ class MessageSession {
 /// Returns true if an operation that has failed with `error` may still have taken effect.
 bool is_unknown_outcome(const Status& error);
 
-/// Returns the value that a queue argument has after policies, or an empty value.
+/// Returns the effective value of a queue argument, which a policy may set. Empty if it is unset.
 const v1::FieldValue& setting_of(const v1::QueueDescription& queue, std::string_view name);
 /// Returns nullopt if the queue has no x-key-source.
 std::optional<KeySource> key_source_of(const v1::QueueDescription& queue);

@@ -72,7 +72,7 @@ Status QueueScan::read_page() {
   }
   if (!unread_.empty()) page_.start.after = unread_.front().position - 1;
   if (page.more()) return {};
-  // The delayed messages come first, so that one which becomes due meanwhile is not missed.
+  // Scan the ready messages after the delayed ones, to also find those that have become due.
   has_more_ = cursor_.is_in_delayed && !options_.only_delayed;
   if (has_more_) cursor_ = {};
   return {};

@@ -79,7 +79,7 @@ struct QueueSelection {
         policy(call.query("policy")),
         operator_policy(call.query("operator_policy")) {}
 
-  /// Returns true if only the queue's node knows whether it matches.
+  /// Returns true if matching needs a queue's state or policies, which only its node reports.
   bool needs_nodes() const { return !state.empty() || !policy.empty() || !operator_policy.empty(); }
 
   bool matches(const Queue& queue) const {

@@ -40,7 +40,7 @@ class ApiMessageSession final : public MessageSession {
   }
 
  private:
-  /// Publishes as many messages from the index `first` on as any session has credit for.
+  /// Publishes one batch, starting at `first`. It is small enough for a session's initial credit.
   std::vector<Status> publish_batch(const std::vector<StoredMessage>& messages, std::size_t first) {
     constexpr std::size_t kMaxMessages = 128;
     constexpr std::size_t kMaxBytes = 32 << 10;
@@ -116,7 +116,7 @@ Reply browse_messages(Call& call) {
   return ok(rows.json.field("more", scan.has_more()).end_object());
 }
 
-/// The members of a request body that select messages.
+/// The JSON fields with which a redrive or a removal selects its messages.
 struct Selection {
   MessageFilter filter;
   std::optional<std::string> id;

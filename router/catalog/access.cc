@@ -287,8 +287,8 @@ Status check_binding(const CatalogState& catalog, const Rights& user, const std:
   return check_topic(catalog, user, vhost, Right::kRead, binding.exchange(), binding.routing_key());
 }
 
-/// Returns the exchanges as whose topic a routing key in this queue can appear: the dead-letter
-/// exchange, and the exchanges from which an MQTT subscriber receives.
+/// Returns the exchanges whose topic permissions must allow the key of a message moved into this
+/// queue: its dead-letter exchange, and the exchanges that an MQTT subscriber's queue is bound to.
 std::set<std::string> topic_exchanges_of(const CatalogState& catalog, const std::string& vhost,
                                          const std::string& name, RoutingBudget& budget) {
   std::set<std::string> exchanges;

@@ -50,7 +50,7 @@ Result<v1::FieldValue> non_finite_of(const JsonValue& json) {
   return invalid_field(R"("$double" must be "NaN", "-NaN", "Infinity" or "-Infinity")");
 }
 
-// Requires is_type_tag(tag).
+// Decodes an object such as {"$bytes": ...} from its only member. Requires is_type_tag(tag).
 Result<v1::FieldValue> tagged_value_of(std::string_view tag, const JsonValue& value) {
   if (tag == "$table") return table_value_of(value);
   if (tag == "$double") return non_finite_of(value);
