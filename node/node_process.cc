@@ -204,6 +204,7 @@ Result<storage::OpenedDisk> NodeProcessImpl::open_disk(storage::DiskOptions opti
                                                        const ShardsReady& shards_ready,
                                                        const Replay& replay) {
   options.reserves_on_demand = true;
+  options.refuses_bursts = true;
   // With several replicas, an old copy catches up from the others.
   if (config_.replication.factor == 1) options.outer_log_ends = self_.marker_path("log_ends");
   options.accepts_old_copy = accepts_loss_;

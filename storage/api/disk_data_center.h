@@ -96,6 +96,9 @@ struct DiskOptions {
   /// If true, the reserves of the WAL and of compaction are kept only while the disk is short of
   /// free space. Otherwise the WAL grows and shrinks with the load.
   bool reserves_on_demand = false;
+  /// If true, append() may return NO_SPACE on a nearly full disk until the next WAL file is ready,
+  /// so that a burst cannot take the reserve. The caller must retry.
+  bool refuses_bursts = false;
   /// How long WAL records without LogRecord::sync may stay unsynced. 0 selects 1000 ms.
   std::uint32_t sync_interval_ms = 0;
   bool direct_io = true;  // use O_DIRECT for the WAL where it is supported

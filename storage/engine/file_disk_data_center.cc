@@ -255,6 +255,7 @@ void FileDiskDataCenter::set_free_bytes(std::uint64_t bytes) {
       kAmpleFreeBytes + 4 * (options_.wal_reserve_bytes + 2 * options_.wal_file_bytes);
   reserving_ = !options_.reserves_on_demand || bytes < (reserving_ ? ample : ample / 2);
   if (wal_ != nullptr) wal_->set_reserving(reserving_);
+  if (wal_ != nullptr && options_.refuses_bursts) wal_->set_free_bytes(bytes);
   if (collector_) collector_->set_reserving(reserving_);
 }
 

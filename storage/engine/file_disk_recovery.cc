@@ -91,6 +91,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   }
   copy_table_.translate(opened.log_ends);
   for (const RecoveredShard& shard : *shards) wal_->release(shard.shard, shard.applied);
+  if (options_.refuses_bursts) wal_->set_free_bytes(free_bytes_);
   last_marked_file_ = wal_->current_file();
   if (log_ends_.note({last_marked_file_, wal_->durable_ends()})) write_log_ends();
   opened.disk = std::move(self);

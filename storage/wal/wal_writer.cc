@@ -123,11 +123,22 @@ Status WalWriter::append(LogRecord record) {
         Code::kContentTooLarge,
         fmt::format("a log record of {} bytes exceeds the limit of {}", bytes, kWalMaxPayload));
   }
-  if (files_.is_short_of_space()) SEGUE_RETURN_IF_ERROR(check_space(bytes, record.uses_reserve));
+  const bool may_not_fit =
+      bytes > affordable_bytes_ && reserving_ && !record.uses_reserve && !record.bodies.empty();
+  if (may_not_fit || files_.is_short_of_space())
+    SEGUE_RETURN_IF_ERROR(check_space(bytes, record.uses_reserve));
+  affordable_bytes_ -= std::min(affordable_bytes_, bytes);
   queued_bytes_ += bytes;
   queued_.push_back(std::move(record));
   ++appended_records_;
   return Status::ok();
+}
+
+void WalWriter::set_free_bytes(std::uint64_t bytes) {
+  // A message takes space twice: in the log, and in a segment file before the next checkpoint.
+  const std::uint64_t promised = written_bytes_ + 2 * (queued_bytes_ + flight_bytes_) +
+                                 options_.reserve_bytes + 2 * options_.file_bytes;
+  affordable_bytes_ = (bytes - std::min(bytes, promised)) / 2;
 }
 
 std::uint64_t WalWriter::room() const {

@@ -86,6 +86,10 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// Chooses between keeping full-size files and the reserve ready, and sizing the files by the
   /// load.
   void set_reserving(bool reserving) { reserving_ = reserving; }
+  /// Reports the disk's free space. While a reserve is kept, append() then accepts messages beyond
+  /// the prepared files only as far as that space can hold them. Otherwise a burst could use up the
+  /// reserve before a failed write reveals that the disk is full.
+  void set_free_bytes(std::uint64_t bytes);
 
   /// Marks the shard's records up to `applied` as no longer needed. The next prepare_files()
   /// recycles the files that hold only such records, oldest first.
@@ -239,6 +243,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   std::map<ShardId, ShardEnd> ends_;
   WalLoad load_;
   bool reserving_ = options_.reserving;
+  /// The bytes that may still be appended without prepared files. See set_free_bytes().
+  std::uint64_t affordable_bytes_ = UINT64_MAX;
   std::uint64_t shrink_requests_ = 0;
   LogTimings timings_;
   bool writes_inline_ = true;

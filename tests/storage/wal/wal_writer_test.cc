@@ -505,6 +505,28 @@ TEST_F(FullWal, KeepsTheReserveForRecordsThatDrain) {
   EXPECT_EQ(wal_.replayed[kOne].size(), all);
 }
 
+TEST_F(FullWal, KeepsTheReserveDuringABurstThatIsLargerThanTheFreeSpace) {
+  wal_.wal->prepare_files();
+  wal_.wal->set_free_bytes(*wal_.files.free_bytes("/wal"));
+  // Nothing is written yet, so no failure has revealed that the disk is too small.
+  while (next_ < 1000 &&
+         wal_.wal->append(WalHarness::record(1, next_, std::string(kWalBlock, 'x'))))
+    ++next_;
+  ASSERT_LT(next_, 1000u);
+  wal_.files.set_capacity(wal_.files.used_bytes());  // as if segment files had taken the rest
+  LogRecord ack = WalHarness::record(1, next_);
+  ack.uses_reserve = true;
+  EXPECT_TRUE(wal_.write(std::move(ack)));
+}
+
+TEST_F(FullWal, AcceptsABurstBeyondThePreparedFilesIfTheDiskHasRoomForIt) {
+  wal_.files.set_capacity(1u << 30);
+  wal_.wal->set_free_bytes(1u << 30);
+  for (; next_ < 200; ++next_)
+    ASSERT_TRUE(wal_.wal->append(WalHarness::record(1, next_, std::string(kWalBlock, 'x'))));
+  EXPECT_TRUE(wal_.write(WalHarness::record(1, next_)));
+}
+
 TEST_F(FullWal, HealsWhenSpaceReturns) {
   const std::uint64_t before = fill(true);
   wal_.files.set_capacity(1u << 30);
