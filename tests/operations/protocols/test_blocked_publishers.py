@@ -4,6 +4,7 @@ import contextlib
 import json
 import re
 import shlex
+import signal
 import subprocess
 import time
 import uuid
@@ -18,8 +19,9 @@ from amqp_client import Closed, Connection, properties
 from build_settings import SANITIZED
 from cluster import BIN, eventually, running_cluster
 from monitoring import Scrape
+from processes import pause_process
 from queue_helpers import bodies, pending, publish, status, take
-from small_disks import disk_alarm, on_disks  # noqa: F401 (a fixture)
+from small_disks import STORAGE, disk_alarm, on_disks  # noqa: F401 (a fixture)
 from tenant_checks import memory_mib
 
 pytestmark = pytest.mark.slow
@@ -163,6 +165,25 @@ def test_consumers_free_a_real_disk_for_a_blocked_publisher(on_disks):  # noqa: 
         assert [take(consumer, 1)[0].body[0] for _ in range(count)] == list(range(count))
         sent.result()
     assert publisher.ready(queue) == 0
+
+
+def test_consumers_free_a_real_disk_after_a_burst_that_is_larger_than_the_disk(on_disks):  # noqa: F811
+    cluster = on_disks(40, settings={"storage": STORAGE | {"free_disk_limit": "4MiB"}})
+    *publishers, consumer = [open_channel(cluster) for _ in range(5)]
+    queue, count = declare(consumer), 24
+    publish(cluster, queue, [b"first"])
+    with ThreadPoolExecutor(len(publishers)) as pool:
+        # The node receives the burst at once, before it has measured the free space again.
+        pause_process(cluster.processes["n1"])
+        sent = pool.map(lambda one: [one.publish(queue, bytes(512 << 10)) for _ in range(count)], publishers)
+        eventually(lambda: Scrape(cluster, "r1")("segue_router_unconfirmed_messages") >= 30)
+        cluster.processes["n1"].send_signal(signal.SIGCONT)
+        eventually(lambda: cluster.get("nodes/n1")["disk_free_alarm"])
+        consumer.call(spec.Basic.Qos(prefetch_count=10))
+        consumer.consume(queue)
+        take(consumer, 1 + count * len(publishers))
+        list(sent)
+    assert consumer.ready(queue) == 0
 
 
 def test_a_blocked_connection_acknowledges_until_its_window_is_full_and_is_then_closed(broker):
