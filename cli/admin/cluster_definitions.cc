@@ -56,14 +56,15 @@ client::Status add_users(client::Connection& connection, Definitions& to) {
 }
 
 std::optional<Definitions> current_definitions(Console& console, VhostSessions& sessions,
-                                               const Definitions& wanted, int& exit_code) {
+                                               const Definitions& wanted, int& exit_code,
+                                               bool with_users) {
   Definitions current;
   const auto failed = [&](const client::Status& status) {
     if (!status) exit_code = report(console, "read the current definitions", status.error());
     return !status;
   };
   if (failed(add_vhosts(sessions.own(), current))) return std::nullopt;
-  const bool needs_users = !wanted.users.empty() || !wanted.permissions.empty();
+  const bool needs_users = with_users || !wanted.users.empty() || !wanted.permissions.empty();
   if (needs_users && failed(add_users(sessions.own(), current))) return std::nullopt;
   for (const std::string& vhost : vhosts_of(wanted, sessions.home())) {
     if (!current.vhosts.contains(vhost)) continue;

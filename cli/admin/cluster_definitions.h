@@ -46,9 +46,10 @@ client::Status add_vhosts(client::Connection& connection, Definitions& to);
 client::Status add_users(client::Connection& connection, Definitions& to);
 
 /// Fetches the current definitions of the virtual hosts that `wanted` refers to. Includes users
-/// only if `wanted` has users or permissions. On failure, prints the error, sets `exit_code` and
-/// returns nullopt.
+/// only if `wanted` has users or permissions, or with `with_users`. On failure, prints the error,
+/// sets `exit_code` and returns nullopt.
 std::optional<Definitions> current_definitions(Console& console, VhostSessions& sessions,
-                                               const Definitions& wanted, int& exit_code);
+                                               const Definitions& wanted, int& exit_code,
+                                               bool with_users = false);
 
 }  // namespace segue::cli

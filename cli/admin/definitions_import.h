@@ -1,14 +1,14 @@
 #pragma once
 
 #include <cstddef>
-#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "cli/admin/cluster_definitions.h"
-#include "common/definitions/definitions.h"
+#include "common/definitions/importer.h"
+#include "common/definitions/pruning.h"
 
 namespace segue::cli {
 
@@ -16,23 +16,25 @@ struct ImportOptions {
   bool update = false;  // update differing objects in place where possible
   /// Sends nothing, and only predicts which objects the cluster would refuse.
   bool dry_run = false;
-  /// Called at once for each refused object.
-  std::function<void(const std::string& object, const std::string& why)> on_refusal;
+  bool prints = false;  // print each refusal and warning at once
 };
 
 struct ImportOutcome {
-  std::size_t equal = 0;
-  std::size_t created = 0;
-  std::size_t changed = 0;
+  ImportCounts counts;
   std::size_t not_done = 0;  // objects left unprocessed by a failure or an interrupt
   std::vector<std::pair<std::string, std::string>> refusals;  // object, reason
+  std::vector<DefinitionNote> warnings;
+  std::vector<std::string> removed;  // by remove_objects()
   /// The error that aborted the import, if any.
   std::optional<client::Error> failure;
   /// The exit code if a connection failed to open. The error has already been printed.
   std::optional<int> exit_code;
+
+  /// Returns true if nothing has failed or been refused.
+  bool is_complete() const { return !failure && !exit_code && refusals.empty() && not_done == 0; }
 };
 
-/// Prints one line for each object that is adapted or left out.
+/// Prints one line for each note.
 void print_notes(Console& console, const std::vector<DefinitionNote>& notes);
 
 /// Creates or updates the objects of `wanted` that are missing from `current` or differ from it.
@@ -40,5 +42,8 @@ void print_notes(Console& console, const std::vector<DefinitionNote>& notes);
 ImportOutcome import_definitions(Console& console, VhostSessions& sessions,
                                  const Definitions& wanted, const Definitions& current,
                                  const ImportOptions& options);
+/// Carries out `removals`, and adds the results to `outcome`. Stops like import_definitions().
+void remove_objects(Console& console, VhostSessions& sessions, const std::vector<Removal>& removals,
+                    const ImportOptions& options, ImportOutcome& outcome);
 
 }  // namespace segue::cli

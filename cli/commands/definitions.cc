@@ -18,6 +18,7 @@
 #include "cli/terminal/input_file.h"
 #include "cli/terminal/table_output.h"
 #include "client/operator_calls.h"
+#include "common/config/config.h"
 #include "common/definitions/definitions.h"
 #include "common/definitions/import_notes.h"
 #include "common/json/writer/json_output.h"
@@ -88,6 +89,7 @@ class DefinitionsFileCommand : public SessionCommand {
   }
   /// Reads the file. On failure, prints the error, sets `exit_code` and returns nullopt.
   std::optional<ReadDefinitions> read(Console& console, const std::string& home, int& exit_code) {
+    const std::string name = path_.empty() || path_ == "-" ? "standard input" : printable(path_);
     std::string text;
     auto input = InputFile::open(console, path_, "the definitions");
     Status status = input ? Status() : input.status();
@@ -95,6 +97,13 @@ class DefinitionsFileCommand : public SessionCommand {
       status = input->read(block);
       if (block.empty()) break;
       text += block;
+      if (std::max(text.size(), input->total_bytes()) <= kMaxDefinitionsBytes) continue;
+      exit_code = fail(console,
+                       fmt::format("{} is larger than {}, the limit for definitions; split it, or "
+                                   "use `segue import` if it contains messages",
+                                   name, human_bytes(kMaxDefinitionsBytes)),
+                       kExitUsage);
+      return std::nullopt;
     }
     if (!status) {
       exit_code = fail(console, status.message(), kExitInputOutput);
@@ -102,7 +111,8 @@ class DefinitionsFileCommand : public SessionCommand {
     }
     ReadDefinitionsOptions options;
     options.vhost = home;
-    options.name = path_.empty() || path_ == "-" ? "standard input" : path_;
+    options.name = name;
+    options.environment = process_environment();
     if (!from_vhost_.empty()) options.from_vhost = from_vhost_;
     auto read = read_definitions(text, options);
     if (!read) {
@@ -137,6 +147,9 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     options.flag(update_, {"update", 0, "",
                            "update existing queue arguments, policies, users (including "
                            "passwords), permissions and virtual host limits"});
+    options.flag(prune_, {"prune", 0, "",
+                          "also remove the bindings and permissions that the file no longer has"});
+    options.flag(yes_, {"yes", 'y', "", "do not ask for confirmation before --prune removes them"});
     options.flag(dry_run_,
                  {"dry-run", 0, "",
                   "list missing, different and refused objects without changing anything"});
@@ -144,6 +157,9 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
                              "wait this long for the cluster to start, e.g. 60s (default: 0s)"});
   }
   Status check(const OptionTable& /*options*/) override {
+    if (yes_ && !prune_) return usage_error("--yes needs --prune");
+    if (prune_ && json_ && !yes_ && !dry_run_)
+      return usage_error("--prune with --json needs --yes or --dry-run");
     session_options_.timeout = std::max(session_options_.timeout, wait_);
     return Status::ok();
   }
@@ -161,13 +177,29 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     const auto left_out = static_cast<std::size_t>(
         std::ranges::count(document->notes, true, &DefinitionNote::left_out));
     const Definitions& wanted = document->definitions;
-    const auto before = current_definitions(console, sessions, wanted, exit_code);
+    const auto before = current_definitions(console, sessions, wanted, exit_code,
+                                            prune_ && document->lists_permissions);
     if (!before) return exit_code;
-    const auto print_refusal = [&](const std::string& object, const std::string& why) {
-      if (!json_) console.write(fmt::format("refused   {}: {}\n", object, printable(why)));
-    };
-    const ImportOutcome outcome =
-        import_definitions(console, sessions, wanted, *before, {update_, dry_run_, print_refusal});
+    std::vector<Removal> removals;
+    if (prune_ && left_out == 0) {
+      client::ConnectionOptions login;
+      if (!session_options_.address(console, login, exit_code)) return exit_code;
+      removals = plan_pruning(*document, *before, sessions.home(), login.user);
+      list_surplus(console, compare_definitions(wanted, *before, sessions.home()).surplus,
+                   removals);
+      if (!removals.empty() && !dry_run_ && !yes_ && !console.confirm("remove them"))
+        return console.stop_requested() ? kExitInterrupted : kExitRefused;
+    }
+    const ImportOptions options{.update = update_, .dry_run = dry_run_, .prints = !json_};
+    ImportOutcome outcome = import_definitions(console, sessions, wanted, *before, options);
+    if (prune_ && (left_out > 0 || !outcome.is_complete())) {
+      console.note("segue: --prune removes nothing unless every object of the file is imported");
+    } else if (dry_run_) {
+      for (const Removal& removal : removals) outcome.removed.push_back(removal.text);
+    } else {
+      remove_objects(console, sessions, removals, options, outcome);
+    }
+    document->notes.insert(document->notes.end(), outcome.warnings.begin(), outcome.warnings.end());
     if (dry_run_) {
       print_differences(console, *document, compare_definitions(wanted, *before, sessions.home()),
                         outcome, left_out);
@@ -198,6 +230,19 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     }
     return true;
   }
+  /// Prints the objects that the file lacks: first those that --prune keeps, then `removals`.
+  void list_surplus(Console& console, const std::vector<std::string>& surplus,
+                    const std::vector<Removal>& removals) {
+    std::set<std::string_view> removed;
+    for (const Removal& removal : removals) removed.insert(removal.text);
+    for (const std::string& object : surplus) {
+      if (!removed.contains(object)) kept_.push_back(object);
+    }
+    if (json_) return;
+    for (const std::string& object : kept_)
+      console.write(fmt::format("kept      {}: is not in the file\n", object));
+    for (const Removal& removal : removals) console.write(fmt::format("- {}\n", removal.text));
+  }
   void print_differences(Console& console, const ReadDefinitions& document,
                          DefinitionDifferences differences, const ImportOutcome& outcome,
                          std::size_t left_out) const {
@@ -211,9 +256,9 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
       json.begin_object().field("dry_run", true);
       json.array_field("missing", differences.missing);
       json.array_field("different", differences.different);
-      json.field("equal", std::uint64_t{outcome.equal});
+      json.field("equal", std::uint64_t{outcome.counts.equal});
       json.field("left_out", std::uint64_t{left_out});
-      write_refusals(json, outcome);
+      write_lists(json, outcome);
       write_notes(json, document);
       console.write(json.end_object().take() + "\n");
       return;
@@ -221,12 +266,14 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     print_lines(console, '+', differences.missing);
     print_lines(console, '~', differences.different);
     console.write(fmt::format(
-        "{} missing, {} different, {} equal, {} would be refused, {} left out; nothing was "
+        "{} missing, {} different, {} equal, {} would be refused, {} left out{}; nothing was "
         "changed\n",
         grouped(differences.missing.size()), grouped(differences.different.size()),
-        grouped(outcome.equal), grouped(outcome.refusals.size()), grouped(left_out)));
+        grouped(outcome.counts.equal), grouped(outcome.refusals.size()), grouped(left_out),
+        prune_ ? fmt::format(", {} would be removed", grouped(outcome.removed.size())) : ""));
   }
-  static void write_refusals(JsonWriter& json, const ImportOutcome& outcome) {
+  void write_lists(JsonWriter& json, const ImportOutcome& outcome) const {
+    if (prune_) json.array_field("removed", outcome.removed).array_field("kept", kept_);
     json.key("refusals").begin_array();
     for (const auto& [object, text] : outcome.refusals) {
       json.begin_object().field("object", object).field("text", text).end_object();
@@ -237,28 +284,32 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
                     std::size_t left_out) const {
     if (!json_) {
       console.write(fmt::format(
-          "{} created, {} changed, {} equal, {} refused, {} left out{}\n", grouped(outcome.created),
-          grouped(outcome.changed), grouped(outcome.equal), grouped(outcome.refusals.size()),
-          grouped(left_out),
+          "{} created, {} changed, {} equal, {} refused, {} left out{}{}\n",
+          grouped(outcome.counts.created), grouped(outcome.counts.changed),
+          grouped(outcome.counts.equal), grouped(outcome.refusals.size()), grouped(left_out),
+          prune_ ? fmt::format(", {} removed", grouped(outcome.removed.size())) : "",
           outcome.not_done > 0 ? fmt::format(", {} not done", grouped(outcome.not_done)) : ""));
       return;
     }
     JsonWriter json;
     json.begin_object().field("dry_run", false);
-    json.field("made", std::uint64_t{outcome.created});
-    json.field("changed", std::uint64_t{outcome.changed});
-    json.field("equal", std::uint64_t{outcome.equal});
+    json.field("made", std::uint64_t{outcome.counts.created});
+    json.field("changed", std::uint64_t{outcome.counts.changed});
+    json.field("equal", std::uint64_t{outcome.counts.equal});
     json.field("refused", std::uint64_t{outcome.refusals.size()});
     json.field("left_out", std::uint64_t{left_out});
     json.field("not_done", std::uint64_t{outcome.not_done});
-    write_refusals(json, outcome);
+    write_lists(json, outcome);
     write_notes(json, document);
     console.write(json.end_object().take() + "\n");
   }
 
   std::chrono::milliseconds wait_{0};
   bool update_ = false;
+  bool prune_ = false;
+  bool yes_ = false;
   bool dry_run_ = false;
+  std::vector<std::string> kept_;  // the objects that the file lacks and --prune does not remove
 };
 
 class DefinitionsDiff final : public DefinitionsFileCommand {
@@ -307,10 +358,16 @@ std::vector<CommandEntry> definitions_commands() {
        std::string(kDocument) +
            "\n"
            "Virtual hosts are created first. Objects without a virtual host go to the one "
-           "selected by --vhost. Importing is idempotent and never deletes anything. An "
+           "selected by --vhost. Importing is idempotent, and deletes nothing without --prune. An "
            "existing object with different settings is refused unless --update is given; the "
            "import reports it and continues. To import a file at every cluster start, use the "
            "`definitions` configuration key.\n\n"
+           "--prune lists the bindings and permissions that the file no longer has, and removes "
+           "them after a confirmation. It covers only the lists and virtual hosts that are in the "
+           "file, and the bindings to the file's own queues and exchanges. It removes nothing if "
+           "an object was refused or left out.\n\n"
+           "A password that is exactly ${NAME} is read from that environment variable. A user "
+           "without a password in the file keeps the current one.\n\n"
            "For an export of RabbitMQ, the command lists the objects that it adapts or leaves out. "
            "In other files, an unknown argument or key is an error. To import messages, use "
            "`segue import`.\n\n"
@@ -320,6 +377,7 @@ std::vector<CommandEntry> definitions_commands() {
            "  segue definitions import definitions.json\n"
            "  segue definitions import --dry-run < definitions.json\n"
            "  segue definitions import --wait 60s definitions.yaml\n"
+           "  segue definitions import --update --prune definitions.yaml\n"
            "  segue definitions import rabbit.json\n"
            "  segue definitions import rabbit.json --from-vhost shop --vhost shop\n",
        make_command<DefinitionsImportCommand>},

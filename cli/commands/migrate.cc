@@ -245,6 +245,11 @@ class Migrate final : public SessionCommand {
       predicted = std::move(trial);
       std::ranges::move(std::exchange(predicted.notes, {}), std::back_inserter(notes));
     }
+    const auto is_risk = [](const DefinitionNote& note) {
+      return note.alert == DefinitionNote::Alert::kAtRisk;
+    };
+    std::ranges::copy_if(notes, std::back_inserter(findings.risks), is_risk);
+    std::erase_if(notes, is_risk);
     const bool is_safe = predicted.refusals.empty() && findings.risks.empty() &&
                          std::ranges::none_of(notes, &DefinitionNote::left_out);
     const int check_code = is_safe ? kExitOk : kExitRefused;

@@ -50,6 +50,8 @@ struct QueueState {
   std::vector<std::string> migration_tags = {};
   /// The arguments of an exclusive or auto-delete queue, which BrokerView::topology may lack.
   FieldMap temporary_arguments = {};
+  /// True if the broker reports no rates, while its virtual host has clients that could poll it.
+  bool may_be_polled = false;
 
   void add_consumer(const std::string& tag);
   /// Ignores the gets of an auto-delete queue, which a migration itself reads that way.

@@ -87,6 +87,7 @@ class Checker {
     for (const auto& [key, state] : source_.queues) {
       if (is_temporary(state) && !is_mqtt_session_queue(key.second)) check_temporary(key, state);
     }
+    check_pollers();
     check_retry_permissions();
     check_exclusive_queues();
     check_unselected();
@@ -196,6 +197,15 @@ class Checker {
     differs(queue_label(key),
             "may receive replies, which do not cross between the brokers; switch its consumer and "
             "its publishers together");
+  }
+
+  void check_pollers() {
+    const auto is_unknown = [](const auto& queue) { return queue.second.may_be_polled; };
+    if (std::ranges::none_of(source_.queues, is_unknown)) return;
+    at_risk("clients that use basic.get",
+            "cannot be seen, because management.rates_mode is none, so no queue is moved while its "
+            "virtual host has AMQP clients; set that option to basic, disconnect the clients, or "
+            "name the queues in --follow --moved");
   }
 
   /// Names the users who could not publish a retry to the exchange of a message that has moved to

@@ -85,7 +85,8 @@ class Planner {
     route.pulls = from.auto_delete();
     // The shovel itself sees the source's consumers, and sooner than its statistics show them.
     const bool is_wanted = destination_.state(target).is_consumed() || has_moved(target);
-    route.takes_messages = !settings_.follows || (is_wanted && !source.is_polled());
+    const bool is_polled = source.is_polled() || (source.may_be_polled && !has_moved(target));
+    route.takes_messages = !settings_.follows || (is_wanted && !is_polled);
     const auto is_other_run = [&](const std::string& tag) { return tag != settings_.consumer_tag; };
     route.tolerated_consumers =
         static_cast<std::uint32_t>(std::ranges::count_if(source.migration_tags, is_other_run));

@@ -7,9 +7,11 @@
 #include "cli/migration/rabbitmq_objects.h"
 #include "cli/migration/topology.h"
 #include "common/definitions/definitions_rabbitmq.h"
+#include "common/definitions/rabbitmq_version.h"
 #include "common/json/objects/object_json.h"
 #include "common/json/reader/json_members.h"
 #include "common/names/mqtt_names.h"
+#include "common/rules/queue_arguments.h"
 
 namespace segue::cli {
 
@@ -49,6 +51,12 @@ bool has_recent_gets(const JsonValue& queue) {
     }
   }
   return Members(queue, "").boolean("recent_gets", false);
+}
+
+/// Returns the name of a protocol as RabbitMQ 4 spells it. Older versions write "MQTT 3.1.1".
+std::string with_dashes(std::string protocol) {
+  std::ranges::replace(protocol, '.', '-');
+  return protocol;
 }
 
 /// Returns a text that is equal for the same object in two definitions documents.
@@ -116,6 +124,14 @@ Result<BrokerView> RabbitMqCluster::read(const Selection& selection) {
            is_selected(binding, "destination");
   });
   SEGUE_RETURN_IF_ERROR(convert(document, view.document));
+  // These bindings belong to exclusive queues, because the definitions of a broker are complete.
+  remove_queues(view.document.definitions, [](const auto&, const auto&) { return false; });
+  if (const auto version = RabbitMqVersion::of(document); version && !version->is_supported()) {
+    view.document.notes.push_back(
+        {false, "RabbitMQ " + printable(version->text),
+         "is not one of the supported versions, 3.8 to 4.3, and may differ in further ways",
+         DefinitionNote::Alert::kAtRisk});
+  }
   selection.select_users(view.document.definitions);
   view.set_private_exchanges_aside();
   for (auto& [key, queue] : view.queues) {
@@ -136,16 +152,17 @@ Status RabbitMqCluster::read_queues(const Selection& selection, BrokerView& view
     if (!item.is_object() || !selection.has_vhost(queue.text("vhost"))) continue;
     const std::string state = queue.text("state", "running");
     const std::optional<std::uint64_t> messages = queue.limit("messages");
+    const std::uint64_t delayed =
+        counts_delayed_apart_ ? queue.limit("messages_delayed").value_or(0) : 0;
     QueueState& listed = view.queues[{queue.text("vhost"), queue.text("name")}];
-    listed = {
-        .is_available = state == "running" || state == "idle" || state == "flow",
-        .exclusive = queue.boolean("exclusive", false),
-        .auto_delete = queue.boolean("auto_delete", false),
-        .messages = messages ? *messages + queue.limit("messages_delayed").value_or(0) : messages,
-        .bytes = queue.limit("message_bytes").value_or(0),
-        .ready = queue.limit("messages_ready").value_or(0),
-        .ready_bytes = queue.limit("message_bytes_ready").value_or(0),
-        .recent_gets = has_recent_gets(item)};
+    listed = {.is_available = state == "running" || state == "idle" || state == "flow",
+              .exclusive = queue.boolean("exclusive", false),
+              .auto_delete = queue.boolean("auto_delete", false),
+              .messages = messages ? *messages + delayed : messages,
+              .bytes = queue.limit("message_bytes").value_or(0),
+              .ready = queue.limit("messages_ready").value_or(0),
+              .ready_bytes = queue.limit("message_bytes_ready").value_or(0),
+              .recent_gets = has_recent_gets(item)};
     if (listed.exclusive || listed.auto_delete)
       listed.temporary_arguments = queue.fields("arguments");
   }
@@ -160,6 +177,14 @@ Status RabbitMqCluster::read_queues(const Selection& selection, BrokerView& view
     const auto found = view.queues.find({text_in(*queue, "vhost"), text_in(*queue, "name")});
     if (found != view.queues.end()) found->second.add_consumer(text_in(consumer, "consumer_tag"));
   }
+  if (has_rates_) return {};
+  SEGUE_ASSIGN_OR_RETURN(connected, clients_by_vhost(selection));
+  // Only AMQP 0-9-1 has basic.get. The protocol of a new connection may not be listed yet.
+  const auto can_poll = [](const Client& client) {
+    return client.protocol.empty() || with_dashes(client.protocol).starts_with("AMQP 0-");
+  };
+  for (auto& [key, queue] : view.queues)
+    queue.may_be_polled = !queue.auto_delete && std::ranges::any_of(connected[key.first], can_poll);
   return {};
 }
 
@@ -173,9 +198,18 @@ Result<Imported> RabbitMqCluster::import(const Definitions& wanted, bool dry_run
       if (section == "queues") used_vhosts.insert(text_in(item, "vhost"));
     }
   }
+  Definitions portable = wanted;
+  if (const auto version = RabbitMqVersion::of(current);
+      version && !version->has_default_delivery_limit()) {
+    // That version has no limit by default, and would take -1 as a limit that is always exceeded.
+    for (auto& [key, queue] : portable.queues) {
+      if (number_of(queue, kDeliveryLimit) == kNoDeliveryLimit)
+        queue.mutable_arguments()->erase(std::string(kDeliveryLimit.name));
+    }
+  }
   Imported imported;
   std::vector<RabbitMqObject> missing;
-  for (RabbitMqObject& object : rabbitmq_objects(wanted, api_.user)) {
+  for (RabbitMqObject& object : rabbitmq_objects(portable, api_.user)) {
     if (existing.contains(identity_in(object.section, object.item))) {
       ++imported.existing;
       continue;
@@ -252,7 +286,7 @@ Status RabbitMqCluster::delete_exchange(const Definitions::Key& exchange) {
   return call_management_api(api_, path_of("exchanges", exchange), "DELETE").status();
 }
 
-Result<RabbitMqCluster::Overview> RabbitMqCluster::overview() const {
+Result<RabbitMqCluster::Overview> RabbitMqCluster::overview() {
   SEGUE_ASSIGN_OR_RETURN(document, get("overview"));
   const std::string amqp = api_.tls ? "amqp/ssl" : "amqp";
   Overview overview{
@@ -268,6 +302,8 @@ Result<RabbitMqCluster::Overview> RabbitMqCluster::overview() const {
       overview.name = text_in(parameter, "value");
   }
   overview.is_segue = text_in(document, "product_name") == "Segue";
+  counts_delayed_apart_ = overview.is_segue;
+  has_rates_ = overview.is_segue || text_in(document, "rates_mode") != "none";
   std::set<std::string> known = {"amqp",  "amqp/ssl",        "clustering",       "http",
                                  "https", "http/prometheus", "https/prometheus", "segue"};
   const JsonValue* const listeners = find_member(document, "listeners");
@@ -291,10 +327,18 @@ Result<RabbitMqCluster::Overview> RabbitMqCluster::overview() const {
 
 Result<std::set<RabbitMqCluster::Client>> RabbitMqCluster::clients(
     const Selection& selection) const {
+  SEGUE_ASSIGN_OR_RETURN(by_vhost, clients_by_vhost(selection));
+  std::set<Client> all;
+  for (auto& [vhost, some] : by_vhost) all.merge(some);
+  return all;
+}
+
+Result<std::map<std::string, std::set<RabbitMqCluster::Client>>> RabbitMqCluster::clients_by_vhost(
+    const Selection& selection) const {
   SEGUE_ASSIGN_OR_RETURN(
       listed,
       get("connections?columns=vhost,user,protocol,peer_host,auth_mechanism,client_properties"));
-  std::set<Client> clients;
+  std::map<std::string, std::set<Client>> clients;
   for (const JsonValue& item : listed) {
     Members connection(item, "");
     const JsonValue* const sent = find_member(item, "client_properties");
@@ -308,9 +352,10 @@ Result<std::set<RabbitMqCluster::Client>> RabbitMqCluster::clients(
         !selection.has_vhost(connection.text("vhost", "")))
       continue;
     const std::string user = connection.text("user", "");
-    clients.insert({fmt::format("client {} of user {} at {}", in_quotes(name), in_quotes(user),
-                                printable(connection.text("peer_host", ""))),
-                    user, protocol, connection.text("auth_mechanism", "")});
+    clients[connection.text("vhost", "")].insert(
+        {fmt::format("client {} of user {} at {}", in_quotes(name), in_quotes(user),
+                     printable(connection.text("peer_host", ""))),
+         user, protocol, connection.text("auth_mechanism", "")});
   }
   return clients;
 }
@@ -319,10 +364,10 @@ std::vector<DefinitionNote> client_notes(const std::set<RabbitMqCluster::Client>
                                          const Definitions& definitions) {
   std::vector<DefinitionNote> notes;
   for (const RabbitMqCluster::Client& client : clients) {
-    const bool is_supported =
-        client.protocol.starts_with("AMQP 0-9") || client.protocol == "AMQP 1-0" ||
-        client.protocol.find("STOMP") != std::string::npos ||
-        client.protocol.ends_with("MQTT 3-1-1") || client.protocol.ends_with("MQTT 5-0");
+    const std::string protocol = with_dashes(client.protocol);
+    const bool is_supported = protocol.starts_with("AMQP 0-9") || protocol == "AMQP 1-0" ||
+                              protocol.find("STOMP") != std::string::npos ||
+                              protocol.find("MQTT") != std::string::npos;
     if (!client.protocol.empty() && !is_supported) {
       notes.push_back({true, client.label,
                        fmt::format("uses {}, and cannot connect to Segue; keep it on RabbitMQ, and "
@@ -337,7 +382,7 @@ std::vector<DefinitionNote> client_notes(const std::set<RabbitMqCluster::Client>
                        "logs in with a certificate; set tls.client_ca_file, and name the user "
                        "after the certificate's common name"});
     }
-    if (client.protocol != "AMQP 1-0") continue;
+    if (protocol != "AMQP 1-0") continue;
     notes.push_back(
         {false, client.label,
          "uses AMQP 1.0; check that it needs neither filter expressions, nor v1 "

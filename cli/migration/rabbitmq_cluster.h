@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -47,16 +48,22 @@ class RabbitMqCluster final : public Broker {
   Status delete_queue(const Definitions::Key& queue, Deletion deletion) override;
 
   Status delete_exchange(const Definitions::Key& exchange);
-  Result<Overview> overview() const;
+  /// Must be called before read(), which depends on how the broker reports its statistics.
+  Result<Overview> overview();
   /// Returns the clients of the selected virtual hosts, except for migrations.
   Result<std::set<Client>> clients(const Selection& selection) const;
 
  private:
   Result<JsonValue> get(const std::string& path) const;
   Status read_queues(const Selection& selection, BrokerView& view) const;
+  /// Like clients(), but by virtual host.
+  Result<std::map<std::string, std::set<Client>>> clients_by_vhost(
+      const Selection& selection) const;
 
   Console& console_;
   const BrokerUrl api_;
+  bool has_rates_ = true;
+  bool counts_delayed_apart_ = false;  // true if a queue's `messages` omits its delayed messages
 };
 
 /// Returns a note for each client that would not work with Segue as it is.

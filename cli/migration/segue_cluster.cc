@@ -9,6 +9,7 @@
 #include "common/base/checksum.h"
 #include "common/base/utf8.h"
 #include "common/definitions/definitions_export.h"
+#include "common/definitions/import_plan.h"
 #include "common/names/rabbitmq_names.h"
 
 namespace segue::cli {
@@ -104,7 +105,7 @@ Result<Imported> SegueCluster::import(const Definitions& wanted, bool dry_run) {
       vhost.MergeFrom(std::exchange(vhost, current->vhosts.at(name)));
   }
   const ImportOutcome outcome = import_definitions(console_, sessions_, merged, *current,
-                                                   {update_, dry_run, [](auto&, auto&) {}});
+                                                   {.update = update_, .dry_run = dry_run});
   if (outcome.failure) return segue_failure(*outcome.failure);
   if (outcome.exit_code) return unfinished;
   if (console_.stop_requested()) return interrupted_import();
@@ -115,7 +116,8 @@ Result<Imported> SegueCluster::import(const Definitions& wanted, bool dry_run) {
         "segue: the cluster now has RabbitMQ's users; set SEGUE_USER and SEGUE_PASSWORD for "
         "further commands");
   }
-  return Imported{outcome.created + outcome.changed, outcome.equal, {}, outcome.refusals};
+  return Imported{outcome.counts.created + outcome.counts.changed, outcome.counts.equal,
+                  outcome.warnings, outcome.refusals};
 }
 
 Status SegueCluster::request(const std::string& vhost, v1::Request request) {
@@ -125,13 +127,7 @@ Status SegueCluster::request(const std::string& vhost, v1::Request request) {
 }
 
 Status SegueCluster::unbind(const v1::BindingDefinition& binding) {
-  v1::Request change;
-  v1::Unbind& removed = *change.mutable_unbind();
-  removed.set_exchange(binding.exchange());
-  removed.set_queue(binding.queue());
-  removed.set_routing_key(binding.routing_key());
-  *removed.mutable_arguments() = binding.arguments();
-  return request(binding.vhost(), std::move(change));
+  return request(binding.vhost(), unbind_request(binding));
 }
 
 Status SegueCluster::delete_queue(const Definitions::Key& queue, Deletion deletion) {

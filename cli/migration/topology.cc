@@ -154,6 +154,10 @@ std::map<Definitions::Key, std::string> find_obstacles(const BrokerView& source)
       continue;
     } else if (state.is_consumed()) {
       obstacles[key] = consumers_text(state);
+    } else if (state.may_be_polled) {
+      obstacles[key] =
+          "a connected client may be polling it, which the source cannot show because its "
+          "management.rates_mode is none";
     } else {
       for (const std::string& name : paths.targets(key)) {
         const QueueState& target = source.state({key.first, name});

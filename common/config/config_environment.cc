@@ -9,10 +9,6 @@ namespace {
 // Maximum size of a value after variable expansion.
 constexpr std::size_t kMaxExpandedBytes = 64 << 10;
 
-bool is_variable_name(std::string_view name) {
-  return !name.empty() && (name.front() < '0' || name.front() > '9') && is_alphanumeric(name, "_");
-}
-
 Status invalid(std::string message) {
   return {Code::kInvalidConfig, std::move(message)};
 }
@@ -37,6 +33,10 @@ Result<std::string> lookup(std::string_view reference, const EnvironmentLookup& 
 }
 
 }  // namespace
+
+bool is_variable_name(std::string_view name) {
+  return !name.empty() && (name.front() < '0' || name.front() > '9') && is_alphanumeric(name, "_");
+}
 
 EnvironmentLookup process_environment() {
   return [](std::string_view name) -> std::optional<std::string> {

@@ -93,16 +93,7 @@ void ConfigReader::read(const ConfigNode& root) {
 }
 
 void ConfigReader::read_map(const ConfigNode& node, const Scope& scope) {
-  std::map<std::string_view, ConfigPosition> seen;
-  for (const ConfigNode::Entry& entry : node.entries) {
-    const auto [first, is_new] = seen.emplace(entry.key, entry.position);
-    if (is_new) {
-      read_entry(entry, scope);
-    } else {
-      problems_.add(entry.position, scope.inside(entry.key).path,
-                    fmt::format("duplicate key; first defined in line {}", first->second.line));
-    }
-  }
+  for (const ConfigNode::Entry& entry : node.entries) read_entry(entry, scope);
   report_missing(node, scope);
 }
 

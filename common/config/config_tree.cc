@@ -5,10 +5,12 @@
 #include <yaml-cpp/parser.h>
 
 #include <fmt/format.h>
+#include <map>
 #include <sstream>
 #include <utility>
 
 #include "common/base/utf8.h"
+#include "common/process/text_file.h"
 
 namespace segue {
 namespace {
@@ -30,7 +32,8 @@ struct Refusal {
 /// duplicate keys and silently expands aliases.
 class TreeBuilder final : public YAML::EventHandler {
  public:
-  explicit TreeBuilder(std::size_t max_values) : max_values_(max_values) {}
+  TreeBuilder(std::string_view text, ConfigProblems& problems, std::size_t max_values)
+      : text_(text), problems_(problems), max_values_(max_values) {}
 
   std::optional<ConfigNode> take_root() { return std::move(root_); }
 
@@ -43,7 +46,9 @@ class TreeBuilder final : public YAML::EventHandler {
 
   void OnNull(const YAML::Mark& mark, YAML::anchor_t anchor) override {
     refuse_anchor(mark, anchor);
-    add(make(ConfigNode::Kind::kNull, mark));
+    ConfigNode node = make(ConfigNode::Kind::kNull, mark);
+    if (!open_.empty() && open_.back().key) node.absence = absence_at(mark);
+    add(std::move(node));
   }
 
   void OnAlias(const YAML::Mark& mark, YAML::anchor_t) override {
@@ -55,6 +60,7 @@ class TreeBuilder final : public YAML::EventHandler {
     refuse_anchor(mark, anchor);
     refuse_tag(mark, tag);
     ConfigNode node = make(ConfigNode::Kind::kScalar, mark);
+    last_scalar_ = mark;
     node.scalar = value;
     node.in_quotes = tag == "!";
     add(std::move(node));
@@ -76,11 +82,39 @@ class TreeBuilder final : public YAML::EventHandler {
   struct Open {
     ConfigNode node;
     std::optional<ConfigNode> key;  // a map key whose value has not been read yet
+    std::map<std::string, int> key_lines = {};
   };
+
+  /// Classifies the null value of the key that has just been read. yaml-cpp reports a missing value
+  /// as a null at the next token.
+  ConfigNode::Absence absence_at(const YAML::Mark& mark) const {
+    const auto line_from = [&](const YAML::Mark& from) {
+      const std::size_t begin = std::min(static_cast<std::size_t>(from.pos), text_.size());
+      return first_line(text_.substr(begin));
+    };
+    if (mark.line == last_scalar_.line && line_from(mark).find_first_of("nN~") == 0)
+      return ConfigNode::Absence::kNone;
+    const std::string_view line = line_from(last_scalar_);
+    const std::size_t next = line.find_first_not_of(" \t", line.find(':') + 1);
+    return next != std::string_view::npos && line[next] == '#' ? ConfigNode::Absence::kComment
+                                                               : ConfigNode::Absence::kOmitted;
+  }
+
+  /// Returns the path of the value that is being read, such as "nodes[1].id".
+  std::string path() const {
+    std::string text;
+    for (const Open& parent : open_) {
+      text += parent.key ? (text.empty() ? "" : ".") + parent.key->scalar
+                         : fmt::format("[{}]", parent.node.items.size());
+    }
+    return text;
+  }
 
   static void refuse_anchor(const YAML::Mark& mark, YAML::anchor_t anchor) {
     if (anchor != YAML::NullAnchor) {
-      throw Refusal{position_of(mark), "anchors (&name) are not supported; write the value out"};
+      throw Refusal{position_of(mark),
+                    "anchors (&name) are not supported; write the value out, or quote a value that "
+                    "starts with &"};
     }
   }
 
@@ -135,25 +169,42 @@ class TreeBuilder final : public YAML::EventHandler {
       // yaml-cpp gives a missing value the position of the next token. Use the key's position
       // instead, so that errors point at the right line.
       if (node.kind == ConfigNode::Kind::kNull) node.position = parent.key->position;
-      parent.node.entries.push_back(
-          {std::move(parent.key->scalar), parent.key->position, std::move(node)});
+      const ConfigPosition position = parent.key->position;
+      const auto [first, is_new] = parent.key_lines.emplace(parent.key->scalar, position.line);
+      if (is_new) {
+        parent.node.entries.push_back({std::move(parent.key->scalar), position, std::move(node)});
+      } else {
+        problems_.add(position, path(),
+                      fmt::format("duplicate key; first defined in line {}", first->second));
+      }
       parent.key.reset();
     }
   }
 
+  const std::string_view text_;
+  ConfigProblems& problems_;
   const std::size_t max_values_;
+  YAML::Mark last_scalar_;
   std::vector<Open> open_;
   std::optional<ConfigNode> root_;
   std::size_t nodes_ = 0;
   int documents_ = 0;
 };
 
-/// Returns advice if line `line` of `text`, counted from 0, has a tab in its indentation.
-const char* tab_hint(std::string_view text, int line) {
+/// Returns advice for a syntax error in line `line` of `text`, counted from 0, or "".
+const char* syntax_hint(std::string_view text, int line) {
+  if (line < 0) return "";
   for (; line > 0; --line) text.remove_prefix(text.find('\n') + 1);
+  text = first_line(text);
   const std::size_t first = text.find_first_not_of(' ');
-  if (line < 0 || first == std::string_view::npos || text[first] != '\t') return "";
-  return "; this line is indented with a tab, so replace the tab with spaces";
+  if (first == std::string_view::npos) return "";
+  if (text[first] == '\t')
+    return "; this line is indented with a tab, so replace the tab with spaces";
+  if (text.find('\\', text.find('"')) != std::string_view::npos)
+    return "; a backslash is special in double quotes, so use single quotes";
+  const std::size_t colon = text.find(':');
+  if (text.find_first_of(":*[]{}@%`|>,?", colon + 1) == std::string_view::npos) return "";
+  return "; if a value in this line is text with characters such as * [ { or :, put it in quotes";
 }
 
 /// Checks that `text` is UTF-8 without control characters.
@@ -164,7 +215,11 @@ bool check_text(std::string_view text, ConfigProblems& problems) {
     const std::uint32_t code_point = character.code_point;
     const bool control =
         code_point < 0x20 && code_point != '\t' && code_point != '\n' && code_point != '\r';
-    if (!character.valid || control || code_point == 0x7F) {
+    if (!character.valid || code_point == 0) {
+      problems.add(position, std::string(kNotUtf8Text));
+      return false;
+    }
+    if (control || code_point == 0x7F) {
       problems.add(position, "expected UTF-8 text, found the byte " + in_quotes(text.substr(0, 1)));
       return false;
     }
@@ -183,14 +238,15 @@ bool check_text(std::string_view text, ConfigProblems& problems) {
 std::optional<ConfigNode> parse_config_tree(std::string_view text, ConfigProblems& problems,
                                             std::size_t max_values) {
   if (!check_text(text, problems)) return std::nullopt;
+  text = *utf8_text(text);
   try {
     std::istringstream stream{std::string(text)};
     YAML::Parser parser(stream);
-    TreeBuilder builder(max_values);
+    TreeBuilder builder(text, problems, max_values);
     while (parser.HandleNextDocument(builder)) {
     }
     std::optional<ConfigNode> root = builder.take_root();
-    if (!root) problems.add({}, "expected a cluster's configuration, found an empty file");
+    if (!root) problems.add({}, "expected YAML, found an empty file or only comments");
     return root;
   } catch (const Refusal& refusal) {
     problems.add(refusal.position, refusal.text);
@@ -198,7 +254,7 @@ std::optional<ConfigNode> parse_config_tree(std::string_view text, ConfigProblem
     // After a colon, the library quotes the input, which may be a password.
     const std::string reason = error.msg.substr(0, error.msg.find(": "));
     problems.add(position_of(error.mark),
-                 "YAML syntax: " + reason + tab_hint(text, error.mark.line));
+                 "YAML syntax: " + reason + syntax_hint(text, error.mark.line));
   } catch (const std::exception& error) {
     problems.add({}, std::string("YAML cannot be read: ") + error.what());
   }
@@ -208,7 +264,9 @@ std::optional<ConfigNode> parse_config_tree(std::string_view text, ConfigProblem
 std::string describe(const ConfigNode& node) {
   switch (node.kind) {
     case ConfigNode::Kind::kNull:
-      return "nothing";
+      return node.absence == ConfigNode::Absence::kComment
+                 ? "only a comment; put a value that starts with # in quotes"
+                 : "nothing";
     case ConfigNode::Kind::kScalar:
       return in_quotes(node.scalar);
     case ConfigNode::Kind::kMap:

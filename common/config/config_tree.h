@@ -13,14 +13,21 @@ namespace segue {
 /// A node of a parsed YAML document, before schema validation.
 struct ConfigNode {
   enum class Kind { kNull, kScalar, kMap, kList };
+  /// Why a key's value is null.
+  enum class Absence {
+    kNone,     // the file says `null` or `~`, or the value is not null
+    kOmitted,  // nothing follows the key
+    kComment,  // only a comment follows the key, as in `routing_key: #`
+  };
 
   struct Entry;
 
   Kind kind = Kind::kNull;
   ConfigPosition position;
-  std::string scalar;             // the text, if `kind` is kScalar
-  bool in_quotes = false;         // true for a quoted or block scalar
-  std::vector<Entry> entries;     // a map's entries in file order; keys may repeat
+  std::string scalar;      // the text, if `kind` is kScalar
+  bool in_quotes = false;  // true for a quoted or block scalar
+  Absence absence = Absence::kNone;
+  std::vector<Entry> entries;     // a map's entries in file order
   std::vector<ConfigNode> items;  // the elements, if `kind` is kList
 };
 
@@ -32,7 +39,7 @@ struct ConfigNode::Entry {
 
 /// Parses one YAML document of plain maps, lists and scalars. Records a problem and returns nullopt
 /// for invalid UTF-8, syntax errors, multiple documents, anchors, aliases, tags or more than
-/// `max_values` values. Never throws.
+/// `max_values` values. Records a problem for a repeated key, and skips that entry. Never throws.
 std::optional<ConfigNode> parse_config_tree(std::string_view text, ConfigProblems& problems,
                                             std::size_t max_values = 100'000);
 

@@ -17,6 +17,8 @@ namespace segue {
 Status unexpected_value(std::string_view expected, std::string_view found);
 /// Returns true if `text` consists of ASCII letters, digits and the characters in `others`.
 bool is_alphanumeric(std::string_view text, std::string_view others);
+/// Returns true if `name` can stand in `${name}`.
+bool is_variable_name(std::string_view name);
 bool has_control_character(std::string_view text);
 
 /// Parses a byte count such as "64MiB", "1GB" or "4096". KB to TB are decimal, KiB to TiB binary.

@@ -1,10 +1,11 @@
 #include "common/config/yaml_text.h"
 
 #include <fmt/format.h>
+#include <re2/re2.h>
 #include <algorithm>
 #include <cctype>
+#include <cstdlib>
 #include <nlohmann/json.hpp>
-#include <set>
 #include <utility>
 
 #include "common/config/config_tree.h"
@@ -19,55 +20,72 @@ namespace {
 /// every queue and binding of a cluster.
 constexpr std::size_t kMaxValues = 10'000'000;
 
-bool is_number(std::string_view text) {
-  if (text.starts_with('-')) text.remove_prefix(1);
-  return !text.empty() && std::isdigit(static_cast<unsigned char>(text.front())) != 0 &&
-         text.find_first_not_of("0123456789.eE+-") == std::string_view::npos;
+using ReadScalar = JsonValue (*)(const std::string& unquoted);
+
+JsonValue literal_scalar(const std::string& text) {
+  const Result<JsonValue> value = parse_json(text);
+  const bool is_literal = value && (value->is_boolean() || value->is_number());
+  return is_literal && value->dump() == text ? *value : JsonValue(text);
 }
 
-JsonValue scalar(const ConfigNode& node) {
-  const std::string& text = node.scalar;
-  if (node.in_quotes) return JsonValue(text);
-  if (text.empty() || text == "~" || text == "null") return JsonValue();
-  if (text == "true" || text == "false") return JsonValue(text == "true");
-  if (is_number(text)) {
-    if (auto number = parse_json(text)) return *std::move(number);
+JsonValue typed_scalar(const std::string& text) {
+  static const RE2 kInteger("(?:(-)|\\+)?0*([0-9]+)");
+  static const RE2 kHex("0x([0-9a-fA-F]+)");
+  static const RE2 kOctal("0o([0-7]+)");
+  static const RE2 kFloat(
+      R"([-+]?((\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?|\.(inf|Inf|INF))|\.(nan|NaN|NAN))");
+  if (text == "true" || text == "True" || text == "TRUE") return true;
+  if (text == "false" || text == "False" || text == "FALSE") return false;
+  if (text.find_first_of("+-.0123456789") != 0) return text;
+  std::int64_t number = 0;
+  if (RE2::FullMatch(text, kHex, RE2::Hex(&number)) ||
+      RE2::FullMatch(text, kOctal, RE2::Octal(&number)))
+    return number;
+  if (std::string sign, digits; RE2::FullMatch(text, kInteger, &sign, &digits)) {
+    // parse_json() keeps the digits of an integer that does not fit 64 bits.
+    const Result<JsonValue> integer = parse_json(sign + digits);
+    return integer ? *integer : JsonValue(text);
   }
-  return JsonValue(text);
+  if (!RE2::FullMatch(text, kFloat)) return text;
+  std::string real = text;
+  if (std::isalpha(static_cast<unsigned char>(text.back())) != 0) std::erase(real, '.');  // .inf
+  return std::strtod(real.c_str(), nullptr);
 }
 
-JsonValue value_of_node(const ConfigNode& node) {
+JsonValue value_of_node(const ConfigNode& node, ReadScalar read_scalar) {
   switch (node.kind) {
     case ConfigNode::Kind::kNull:
       break;
     case ConfigNode::Kind::kScalar:
-      return scalar(node);
+      return node.in_quotes ? JsonValue(node.scalar) : read_scalar(node.scalar);
     case ConfigNode::Kind::kMap: {
       JsonValue::object_t members;
       members.reserve(node.entries.size());
       for (const ConfigNode::Entry& entry : node.entries) {
-        members.emplace_back(entry.key, value_of_node(entry.value));
+        members.emplace_back(entry.key, value_of_node(entry.value, read_scalar));
       }
       return JsonValue(std::move(members));
     }
     case ConfigNode::Kind::kList: {
       JsonValue::array_t items;
-      for (const ConfigNode& item : node.items) items.push_back(value_of_node(item));
+      for (const ConfigNode& item : node.items) items.push_back(value_of_node(item, read_scalar));
       return JsonValue(std::move(items));
     }
   }
   return JsonValue();
 }
 
-void find_repeated_keys(const ConfigNode& node, ConfigProblems& problems) {
-  std::set<std::string_view> keys;
+void find_missing_values(const ConfigNode& node, std::span<const std::string_view> may_be_empty,
+                         ConfigProblems& problems) {
   for (const ConfigNode::Entry& entry : node.entries) {
-    if (!keys.insert(entry.key).second) {
-      problems.add(entry.position, fmt::format("key {} appears twice", in_quotes(entry.key)));
+    if (entry.value.absence != ConfigNode::Absence::kNone &&
+        std::ranges::count(may_be_empty, entry.key) == 0) {
+      problems.add(entry.position, entry.key,
+                   "expected a value, or \"\" for empty text, found " + describe(entry.value));
     }
-    find_repeated_keys(entry.value, problems);
+    find_missing_values(entry.value, may_be_empty, problems);
   }
-  for (const ConfigNode& item : node.items) find_repeated_keys(item, problems);
+  for (const ConfigNode& item : node.items) find_missing_values(item, may_be_empty, problems);
 }
 
 // Returns true if `text` is safe to write without quotes in any YAML version.
@@ -87,6 +105,7 @@ std::string quoted_text(std::string_view text) {
   return is_plain(text) ? std::string(text) : json_quoted(text);
 }
 
+// YAML::Emitter is not used, because it replaces characters such as U+FFFE and does not escape DEL.
 class YamlWriter {
  public:
   /// Writes `value`, indented by `depth` levels.
@@ -145,9 +164,17 @@ class YamlWriter {
 Result<JsonValue> parse_yaml(std::string_view text, std::string_view file_name) {
   ConfigProblems problems(file_name);
   const std::optional<ConfigNode> tree = parse_config_tree(text, problems, kMaxValues);
-  if (tree) find_repeated_keys(*tree, problems);
   SEGUE_RETURN_IF_ERROR(problems.to_status());
-  return value_of_node(*tree);
+  return value_of_node(*tree, literal_scalar);
+}
+
+Result<JsonValue> parse_typed_yaml(std::string_view text, std::string_view file_name,
+                                   std::span<const std::string_view> may_be_empty) {
+  ConfigProblems problems(file_name);
+  const std::optional<ConfigNode> tree = parse_config_tree(text, problems, kMaxValues);
+  if (tree) find_missing_values(*tree, may_be_empty, problems);
+  SEGUE_RETURN_IF_ERROR(problems.to_status());
+  return value_of_node(*tree, typed_scalar);
 }
 
 std::string yaml_text(const JsonValue& value) {

@@ -163,15 +163,17 @@ Compared compared(const Definition& wanted, const Definition* current) {
   return {Compared::State::kDifferent, std::move(text)};
 }
 
-Compared compared_user(const v1::UserChange& wanted, const std::string& password,
-                       const CatalogState& current) {
+Compared compared_user(const DefinedObject& object, const CatalogState& current) {
+  const v1::UserChange& wanted = object.operation.set_user();
+  const std::string& password = object.password;
   const v1::UserDefinition* const existing = current.users().find(wanted.name());
   if (existing == nullptr) return {};
   const std::string& hash = existing->password_hash();
   const bool upgraded =
       is_legacy_hash(wanted.password_hash()) && !hash.empty() && !is_legacy_hash(hash);
   // Hashes are salted, so a plain password is verified instead.
-  const bool same = upgraded || (!password.empty() && verify_password(password, hash));
+  const bool same =
+      upgraded || object.is_conditional || (!password.empty() && verify_password(password, hash));
   v1::UserDefinition user;
   user.set_password_hash(same ? hash : wanted.password_hash());
   user.set_administrator(wanted.administrator());
@@ -203,6 +205,12 @@ Compared compared_vhost(const v1::VhostDefinition& wanted, const CatalogState& c
 }
 
 }  // namespace
+
+const char* DefinitionNote::kind() const {
+  if (left_out) return "left out";
+  if (alert == Alert::kNone) return "adapted";
+  return alert == Alert::kWarning ? "warning" : "at risk";
+}
 
 std::string binding_text(const v1::BindingDefinition& binding) {
   std::string text =
@@ -237,6 +245,8 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
     *add(queue.vhost(), "queue " + full_name(queue.name()))
          .mutable_declare_queue()
          ->mutable_queue() = queue;
+    objects.back().is_conditional =
+        definitions.implied_limits.contains({queue.vhost(), queue.name()});
   };
   // Queues precede the policies, which may name them as dead-letter targets. But a queue starts
   // with the partitions of a policy only if that policy exists already. Under max_queues it is
@@ -280,6 +290,9 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
   for (const v1::BindingDefinition& binding : definitions.bindings) {
     if (!seen.insert(binding_identity(binding)).second) continue;
     *add(binding.vhost(), binding_text(binding)).mutable_bind() = binding;
+    objects.back().is_conditional =
+        definitions.may_lack_queues && binding.to_exchange().empty() &&
+        !definitions.queues.contains({binding.vhost(), binding.queue()});
   }
   // List administrators first, because the first user created in a cluster must be an
   // administrator.
@@ -289,6 +302,7 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
       DefinedObject& object = objects.emplace_back();
       object.text = "user " + full_name(name);
       if (definitions.passwords.contains(name)) object.password = definitions.passwords.at(name);
+      object.is_conditional = definitions.omitted_passwords.contains(name);
       v1::UserChange& set = *object.operation.mutable_set_user();
       set.set_name(name);
       set.set_password_hash(user.password_hash());
@@ -323,6 +337,13 @@ Status check_restrictions(const DefinedObject& object, const v1::UserDefinition&
   return Status(Code::kPreconditionFailed, "it would grant too much, because " + missing);
 }
 
+bool lacks_optional_queue(const DefinedObject& object, const CatalogState& current) {
+  if (!object.is_conditional || !object.operation.has_bind()) return false;
+  const v1::QueueDefinition* const queue =
+      current.find_queue(object.vhost, object.operation.bind().queue());
+  return queue == nullptr || queue->exclusive();
+}
+
 Compared compare(const DefinedObject& object, const CatalogState& current) {
   const v1::CatalogOperation& wanted = object.operation;
   switch (wanted.kind_case()) {
@@ -342,7 +363,7 @@ Compared compare(const DefinedObject& object, const CatalogState& current) {
                       current.policies().find(policy.vhost(), policy.name(), policy.is_operator()));
     }
     case v1::CatalogOperation::kSetUser:
-      return compared_user(wanted.set_user(), object.password, current);
+      return compared_user(object, current);
     case v1::CatalogOperation::kSetPermission: {
       const v1::PermissionDefinition& permission = wanted.set_permission();
       return compared(permission,
@@ -394,14 +415,16 @@ DefinitionDifferences compare_definitions(const Definitions& wanted, const Defin
                                           const std::string& home) {
   DefinitionDifferences out;
   const CatalogState existing = catalog_of(current);
+  std::set<std::string> asked;
   for (const DefinedObject& object : objects_of(wanted, home)) {
+    asked.insert(object.text);
     const Compared result = compare(object, existing);
+    if (lacks_optional_queue(object, existing)) continue;
     if (result.state == Compared::State::kMissing) out.missing.push_back(object.text);
     if (result.state == Compared::State::kDifferent) {
       out.different.push_back(fmt::format("{}: {}", object.text, result.difference));
     }
   }
-  const CatalogState asked = catalog_of(wanted);
   for (const DefinedObject& object : objects_of(current, home)) {
     // Report existing objects that are missing from `wanted`. Skip users and permissions if
     // `wanted` has no users. Skip virtual hosts if it has no virtual hosts. Always skip the default
@@ -410,9 +433,7 @@ DefinitionDifferences compare_definitions(const Definitions& wanted, const Defin
     const bool covered = of_users ? !wanted.users.empty()
                                   : !object.operation.has_declare_vhost() ||
                                         (!wanted.vhosts.empty() && object.vhost != kDefaultVhost);
-    if (covered && compare(object, asked).state == Compared::State::kMissing) {
-      out.surplus.push_back(object.text);
-    }
+    if (covered && !asked.contains(object.text)) out.surplus.push_back(object.text);
   }
   return out;
 }

@@ -1,7 +1,9 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -31,6 +33,12 @@ struct Definitions {
   std::map<Key, v1::PermissionDefinition> permissions{};  // keyed by (vhost, user)
   /// The passwords that the file gives in plain text, by user. Used only for comparison.
   std::map<std::string, std::string> passwords{};
+  /// The users whose password the file omits. An existing user keeps the current one.
+  std::set<std::string> omitted_passwords{};
+  /// The queues whose x-delivery-limit was added because their version of RabbitMQ had no default.
+  std::set<Key> implied_limits{};
+  /// True for an export, which has the bindings of exclusive queues without those queues.
+  bool may_lack_queues = false;
 };
 
 /// Describes an object that was adapted or skipped when a document was read.
@@ -38,6 +46,11 @@ struct DefinitionNote {
   bool left_out = false;  // true if the object or one of its settings was skipped
   std::string object;     // label shown to the user, e.g. "queue 'a'"
   std::string text;
+  /// Set for a note that needs attention although nothing is left out.
+  enum class Alert { kNone, kWarning, kAtRisk } alert = Alert::kNone;
+
+  /// Returns "left out", "adapted", "warning" or "at risk".
+  const char* kind() const;
 };
 
 struct ReadDefinitions {
@@ -45,14 +58,17 @@ struct ReadDefinitions {
   std::vector<DefinitionNote> notes;
   /// True if RabbitMQ exported the document. Only then do notes compare Segue with RabbitMQ.
   bool from_rabbitmq = false;
+  /// True if the document has that list, even if it is empty.
+  bool lists_bindings = false;
+  bool lists_permissions = false;
 };
 
 struct ReadDefinitionsOptions {
   enum class Mode {
-    /// Refuses unknown fields. Also refuses a document of which something would be left out, unless
+    /// Refuses a document that has an unknown field or of which something would be left out, unless
     /// it states a RabbitMQ version, because the cause is probably a typing error.
     kStrict,
-    /// Refuses unknown fields, and notes what is left out of any document.
+    /// Like kStrict, but notes what is left out of any document.
     kNoteLosses,
     /// Reads the answers of a running RabbitMQ, and ignores the fields that later releases add.
     kMigration,
@@ -65,18 +81,20 @@ struct ReadDefinitionsOptions {
   /// Optional file name that prefixes error messages.
   std::string name{};
   Mode mode = Mode::kStrict;
+  /// Looks up the variable of a password `${NAME}`. If empty, such a password is refused.
+  std::function<std::optional<std::string>(std::string_view name)> environment{};
 };
 
-/// Maximum size of a definitions file loaded at startup. Parsing can use about 65 times as much
-/// memory.
-inline constexpr std::size_t kMaxDefinitionsBytes = std::size_t{16} << 20;
+/// Maximum size of a definitions file, which is enough for about 400,000 queues with a binding
+/// each.
+inline constexpr std::size_t kMaxDefinitionsBytes = std::size_t{128} << 20;
 
 /// Parses definitions in RabbitMQ's schema, as JSON or YAML. Returns INVALID_CONFIG on failure. The
 /// error names the invalid field or the position of the syntax error.
 Result<ReadDefinitions> read_definitions(std::string_view text,
                                          const ReadDefinitionsOptions& options);
-/// Reads and parses a definitions file. Returns IO_ERROR if it is unreadable, and INVALID_CONFIG if
-/// it is invalid, too large or not a regular file.
+/// Reads and parses a definitions file, with the environment of this process. Returns IO_ERROR if
+/// it is unreadable, and INVALID_CONFIG if it is invalid, too large or not a regular file.
 Result<ReadDefinitions> load_definitions(const std::string& path);
 
 /// Serializes `definitions` as deterministic JSON. Objects include their virtual host only if
@@ -92,22 +110,28 @@ struct DefinedObject {
   /// The operation that creates the object.
   v1::CatalogOperation operation;
   std::string password{};  // a user's password, if the document gives it in plain text
-  /// Set by plan_import() if the cluster has the object with other settings. See Compared.
+  /// Set by Importer::prepare() if the cluster has the object with other settings. See Compared.
   std::string difference{};
   /// For a permission, the topic permissions that restrict it.
   std::vector<v1::TopicPermission> restrictions{};
+  /// True if the import depends on whether something exists: the user of an omitted password, the
+  /// queue of an implied delivery limit, or the queue of a binding that an export may lack.
+  bool is_conditional = false;
 
   bool exists() const { return !difference.empty(); }
 };
 
-/// Refuses `object` if it is a permission whose restrictions the existing `user` lacks. Call it if
-/// the import may have left that user unchanged.
+/// Refuses `object` if it is a permission whose restrictions the existing `user` lacks.
 Status check_restrictions(const DefinedObject& object, const v1::UserDefinition& user);
 
 /// Returns all objects in an order in which they can be created, e.g. queues before their bindings.
 /// A queue follows the policies if one of them may give it partitions.
 /// `home` is the default virtual host, which the objects' labels omit.
 std::vector<DefinedObject> objects_of(const Definitions& definitions, const std::string& home);
+
+/// Returns true if `object` is a binding of an export whose queue is neither in the export nor in
+/// `current`. Such a binding usually belongs to an exclusive queue, and is skipped.
+bool lacks_optional_queue(const DefinedObject& object, const CatalogState& current);
 
 /// The result of comparing an object in a definitions document with the cluster's existing object.
 struct Compared {

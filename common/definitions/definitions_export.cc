@@ -46,6 +46,19 @@ Status export_vhost(RequestSender& session, const ExportVisitor& visit) {
   return each_policy(session, true, {}, visit.policy);
 }
 
+v1::QueueDefinition queue_definition(const std::string& vhost, const v1::QueueDescription& queue) {
+  v1::QueueDefinition definition;
+  definition.set_vhost(vhost);
+  definition.set_name(queue.name());
+  definition.set_durable(queue.durable());
+  definition.set_exclusive(queue.exclusive());
+  definition.set_auto_delete(queue.auto_delete());
+  *definition.mutable_arguments() = queue.arguments();
+  const auto& implied = queue.implied_arguments();
+  definition.mutable_arguments()->insert(implied.begin(), implied.end());
+  return definition;
+}
+
 v1::BindingDefinition binding_definition(const std::string& vhost,
                                          const v1::BindingDescription& binding) {
   v1::BindingDefinition definition;
@@ -73,12 +86,7 @@ Status collect_objects(RequestSender& session, const std::string& vhost, Definit
     return Status();
   };
   visit.queue = [&](const v1::QueueDescription& queue) {
-    v1::QueueDefinition& definition = to.queues[{vhost, queue.name()}];
-    definition.set_vhost(vhost);
-    definition.set_name(queue.name());
-    definition.set_durable(queue.durable());
-    definition.set_auto_delete(queue.auto_delete());
-    *definition.mutable_arguments() = queue.arguments();
+    to.queues[{vhost, queue.name()}] = queue_definition(vhost, queue);
     return Status();
   };
   visit.binding = [&](const v1::BindingDescription& binding) {

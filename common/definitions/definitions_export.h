@@ -22,6 +22,8 @@ struct ExportVisitor {
 /// built-in exchanges, and exclusive and server-named queues with their bindings.
 Status export_vhost(RequestSender& session, const ExportVisitor& visit);
 
+/// Returns the definition of a listed queue, including its implied arguments.
+v1::QueueDefinition queue_definition(const std::string& vhost, const v1::QueueDescription& queue);
 v1::BindingDefinition binding_definition(const std::string& vhost,
                                          const v1::BindingDescription& binding);
 /// Adds what export_vhost() visits to `to`. Requires that the session is in `vhost`.

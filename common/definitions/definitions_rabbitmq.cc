@@ -10,10 +10,12 @@
 #include "common/catalog/limits.h"
 #include "common/catalog/policies.h"
 #include "common/catalog/user_tags.h"
+#include "common/config/config_values.h"
 #include "common/crypto/base64.h"
 #include "common/crypto/password.h"
 #include "common/definitions/definitions_rabbitmq.h"
 #include "common/definitions/import_notes.h"
+#include "common/definitions/rabbitmq_version.h"
 #include "common/json/reader/json_members.h"
 #include "common/names/rabbitmq_names.h"
 #include "common/routing/exchange_router.h"
@@ -27,6 +29,7 @@ namespace segue {
 
 namespace {
 
+constexpr const char* kDocument = "the document";  // the path of the top level
 constexpr std::string_view kDeduplicationPlugin = "x-message-deduplication";
 /// Queue arguments that are dropped because they configure RabbitMQ's storage or plugins.
 constexpr std::array kIgnoredArguments = {
@@ -79,6 +82,23 @@ FieldMap settings_in(Members& members, const char* name) {
   return settings;
 }
 
+/// Returns the result of `check`, which validates `settings`. If it would pass with one value as
+/// text, adds that to the error.
+template <typename Check>
+Status with_quoting_advice(FieldMap& settings, const Check& check) {
+  constexpr std::size_t kMaxTried = 32;
+  const Status status = check();
+  if (status || settings.size() > kMaxTried) return status;
+  for (auto& [name, value] : settings) {
+    const v1::FieldValue written = value;
+    value.set_string_value(written.has_string_value() ? written.string_value() : json_of(written));
+    const bool is_cured = check().is_ok();
+    value = written;
+    if (is_cured) return Status(status.code(), status.message() + "; put the value in quotes");
+  }
+  return status;
+}
+
 class RabbitReader {
  public:
   RabbitReader(const JsonValue& document, const ReadDefinitionsOptions& options,
@@ -86,10 +106,13 @@ class RabbitReader {
       : document_(document), options_(options), to_(to) {}
 
   Status read() {
-    SEGUE_RETURN_IF_ERROR(check_document());
     Members top(document_, "");
     author_ = find_author(top);
+    SEGUE_RETURN_IF_ERROR(check_document());
     to_.from_rabbitmq = author_ == Author::kRabbitMq;
+    to_.definitions.may_lack_queues = !is_handwritten();
+    to_.lists_bindings = has_list("bindings");
+    to_.lists_permissions = has_list("permissions") && !options_.from_vhost;
     SEGUE_RETURN_IF_ERROR(
         each("vhosts", options_.from_vhost ? &RabbitReader::skipped_vhost : &RabbitReader::vhost,
              {"name", "limits", "metadata", "description", "tags", kDefaultQueueType, "tracing",
@@ -121,6 +144,7 @@ class RabbitReader {
         each("global_parameters", &RabbitReader::global_parameter, {"name", "value"}));
     other_sections();
     SEGUE_RETURN_IF_ERROR(refusal_);
+    if (const auto version = RabbitMqVersion::of(document_)) adapt_to_version(*version, to_);
     return other_vhosts();
   }
 
@@ -146,13 +170,17 @@ class RabbitReader {
     return top.text("product_name", "") == "Segue" ? Author::kSegue : Author::kRabbitMq;
   }
   bool is_handwritten() const { return author_ == Author::kPerson; }
-  Status check_document() const {
+  bool has_list(const char* name) const {
+    const JsonValue* const list = find_member(document_, name);
+    return list != nullptr && list->is_array();
+  }
+  Status check_document() {
     if (find_member(document_, "segue_definitions") != nullptr) {
       return invalid_definitions(
           "the format with \"segue_definitions\" is no longer read; export the definitions again, "
           "or remove that member and use the field names in docs/how-to/manage-definitions.md");
     }
-    return check_fields(document_, "the document",
+    return check_fields(document_, kDocument,
                         {"vhosts",
                          "exchanges",
                          "queues",
@@ -176,10 +204,19 @@ class RabbitReader {
                          "limits",
                          kDefaultQueueType});
   }
-  Status check_fields(const JsonValue& object, const std::string& path, Fields known) const {
+  Status check_fields(const JsonValue& object, const std::string& path, Fields known) {
     Members members(object, path);
-    if (options_.mode != Mode::kMigration) members.only(known);
-    return members.status();
+    if (is_handwritten()) members.only(known);
+    if (!members.status() || options_.mode == Mode::kMigration) return members.status();
+    for (const auto& [name, value] : object.items()) {
+      if (contains(known, name) ||
+          !unknown_fields_.emplace(path.substr(0, path.find('[')), name).second)
+        continue;
+      to_.notes.push_back({false, path,
+                           fmt::format("the unknown field {} is ignored", in_quotes(name)),
+                           DefinitionNote::Alert::kWarning});
+    }
+    return {};
   }
   Status each(const char* list, ReadItem read_item, Fields known) {
     std::set<std::string> seen;
@@ -413,7 +450,8 @@ class RabbitReader {
     exchange.set_vhost(*vhost);
     exchange.set_name(name);
     exchange.set_type(std::move(type));
-    if (passes(check_exchange(exchange, /*ignore_unknown=*/false), label)) {
+    const auto check = [&] { return check_exchange(exchange, /*ignore_unknown=*/false); };
+    if (passes(with_quoting_advice(*exchange.mutable_arguments(), check), label)) {
       to_.definitions.exchanges[{*vhost, name}] = std::move(exchange);
     } else {
       left_out_exchanges_.emplace(*vhost, name);
@@ -471,7 +509,8 @@ class RabbitReader {
     }
     queue.set_vhost(*vhost);
     queue.set_name(name);
-    if (passes(check_queue(queue, /*lenient=*/false), label)) {
+    const auto check = [&] { return check_queue(queue, /*lenient=*/false); };
+    if (passes(with_quoting_advice(*queue.mutable_arguments(), check), label)) {
       to_.definitions.queues[{*vhost, name}] = std::move(queue);
     } else {
       left_out_queues_.emplace(*vhost, name);
@@ -499,14 +538,6 @@ class RabbitReader {
     // Bindings of the default exchange are implicit.
     if (!members.status() || !vhost || binding.exchange().empty()) return members.status();
     binding.set_vhost(*vhost);
-    // `rabbitmqctl export_definitions` omits exclusive queues, but not their bindings.
-    if (to_queue && find_member(document_, "rabbitmq_version") != nullptr &&
-        !to_.definitions.queues.contains({*vhost, to}) &&
-        !left_out_queues_.contains({*vhost, to})) {
-      note(Effect::kAdapted, binding_text(binding) + where(*vhost),
-           "belongs to an exclusive queue, whose client binds it again");
-      return {};
-    }
     *binding.mutable_arguments() = members.fields("arguments");
     const Status valid = members.status() ? check_imported(operation) : members.status();
     if (valid) {
@@ -581,7 +612,9 @@ class RabbitReader {
         continue;
       }
       (*policy.mutable_definition())[key] = definition.at(key);
-      if (!passes(check_policy(policy), fmt::format("key '{}' of {}", key, label)))
+      const Status valid =
+          with_quoting_advice(*policy.mutable_definition(), [&] { return check_policy(policy); });
+      if (!passes(valid, fmt::format("key '{}' of {}", key, label)))
         policy.mutable_definition()->erase(key);
     }
     auto& policies = is_operator ? to_.definitions.operator_policies : to_.definitions.policies;
@@ -589,6 +622,27 @@ class RabbitReader {
     return {};
   }
 
+  static bool has_text(const JsonValue& item, const char* name) {
+    const JsonValue* const value = find_member(item, name);
+    return value != nullptr && value->is_string();
+  }
+  /// Returns the value of the environment variable if `written` is exactly `${NAME}`. Otherwise
+  /// returns `written`.
+  Result<std::string> resolve_password(const std::string& written, const std::string& path) const {
+    if (!written.starts_with("${") || !written.ends_with('}')) return written;
+    const std::string name = written.substr(2, written.size() - 3);
+    if (!is_variable_name(name)) return written;
+    if (!options_.environment) {
+      return invalid_definitions(
+          fmt::format("{}.password names the environment variable {}, which an import over HTTP "
+                      "cannot read; send the password itself, or use `segue definitions import`",
+                      path, name));
+    }
+    std::string password = options_.environment(name).value_or("");
+    if (!password.empty()) return password;
+    return invalid_definitions(fmt::format(
+        "{}.password: the environment variable {} is not set, or is empty", path, name));
+  }
   /// Imports a user who has a plain password, a compatible hash or no password.
   Status user(const JsonValue& item, const std::string& path) {
     Members members(item, path);
@@ -600,7 +654,7 @@ class RabbitReader {
     if (const auto decoded = base64_decode(user.password_hash());
         decoded && hashing == kHashings.back())
       user.set_password_hash(*decoded);
-    const std::string password = members.text("password", "");
+    SEGUE_ASSIGN_OR_RETURN(password, resolve_password(members.text("password", ""), path));
     const FieldMap limits = settings_in(members, "limits");
     std::vector<std::string> tags = members.tags();
     if (!members.status()) return members.status();
@@ -613,9 +667,12 @@ class RabbitReader {
     if (plain) user.set_password_hash(hash_password(password));
     const bool compatible = plain || contains(kHashings, hashing);
     if (user.password_hash().empty() && password.empty()) {
-      if (author_ == Author::kRabbitMq || !members.has("password_hash"))
-        note(Effect::kAdapted, label,
-             "has no password, and can log in only with a client certificate");
+      // Only an explicit "" removes a password.
+      if (!has_text(item, "password") && !has_text(item, "password_hash")) {
+        to_.definitions.omitted_passwords.insert(user.name());
+      } else if (author_ == Author::kRabbitMq) {
+        note(Effect::kAdapted, label, kNoPasswordNote);
+      }
     } else if (!compatible || !check_password_hash(user.password_hash())) {
       note(
           Effect::kRejected, label,
@@ -706,7 +763,8 @@ class RabbitReader {
     for (const auto& [name, value] : document_.items()) {
       // The export of one virtual host repeats its parameter "vhost-limits" as "limits".
       const bool is_unread = name == "limits" ? !has_limits_parameter_ : value.is_array();
-      if (contains(kRead, name) || !is_unread) continue;
+      if (contains(kRead, name) || !is_unread || unknown_fields_.contains({kDocument, name}))
+        continue;
       std::size_t number = value.size();
       if (name == "users" || name == "permissions" || name == "topic_permissions") {
         if (options_.from_vhost && number > 0) {
@@ -752,6 +810,8 @@ class RabbitReader {
   /// The virtual hosts and users of the topic permissions that are left out.
   std::set<Definitions::Key> unrestricted_;
   std::map<std::string, std::uint64_t> objects_of_;  // object count per virtual host
+  /// Each list and unknown field that has been reported, which happens only for the first item.
+  std::set<std::pair<std::string, std::string>> unknown_fields_;
   std::size_t other_parameters_ = 0;
   bool has_limits_parameter_ = false;
 };

@@ -71,7 +71,7 @@ bool align_user(DefinedObject& object, const v1::UserDefinition& user) {
   }
   const std::string password = std::exchange(object.password, {});
   const std::string hash = std::exchange(*wanted.mutable_password_hash(), user.password_hash());
-  return hash != user.password_hash() &&
+  return !object.is_conditional && hash != user.password_hash() &&
          (password.empty() || !verify_password(password, user.password_hash()));
 }
 

@@ -10,6 +10,7 @@
 #include "common/monitoring/cluster_health.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"
+#include "common/text/shell_words.h"
 
 namespace segue {
 
@@ -18,14 +19,6 @@ namespace {
 constexpr const char* kSingleCopy =
     "will have a single copy, because this cluster has no replication; set replication.factor to "
     "survive the loss of a node";
-
-/// Quotes `word` for a POSIX shell.
-std::string shell_word(const std::string& word) {
-  std::string quoted = "'";
-  for (const char letter : printable(word))
-    quoted += letter == '\'' ? "'\\''" : std::string(1, letter);
-  return quoted + "'";
-}
 
 /// Returns a shovel's first URL without its password and its parameters. A URL without a host means
 /// the broker itself, and becomes a placeholder.
@@ -109,21 +102,21 @@ std::string shovel_advice(const JsonValue& value) {
     return "uses AMQP 1.0, which `segue shovel` does not speak; keep it on RabbitMQ";
   }
   const std::string queue = shovel.text("src-queue", "");
-  std::string command = fmt::format(
-      "segue shovel --from {} --queue {} --to {}", shell_word(shovel_url(value, "src-uri")),
-      queue.empty() ? "QUEUE" : shell_word(queue), shell_word(shovel_url(value, "dest-uri")));
+  std::string command =
+      fmt::format("segue shovel --from {} {} --to {}", shell_word(shovel_url(value, "src-uri")),
+                  shell_option("--queue", queue.empty() ? "QUEUE" : queue),
+                  shell_word(shovel_url(value, "dest-uri")));
   for (const auto& [member, option] :
-       {std::pair("dest-queue", "to-queue"), std::pair("dest-exchange", "to-exchange"),
-        std::pair("dest-exchange-key", "routing-key")}) {
-    if (shovel.has(member))
-      command += fmt::format(" --{} {}", option, shell_word(shovel.text(member, "")));
+       {std::pair("dest-queue", "--to-queue"), std::pair("dest-exchange", "--to-exchange"),
+        std::pair("dest-exchange-key", "--routing-key")}) {
+    if (shovel.has(member)) command += " " + shell_option(option, shovel.text(member, ""));
   }
   if (!shovel.has("dest-queue") && !shovel.has("dest-exchange")) command += " --original-exchange";
   if (!queue.empty()) return "runs outside the broker in Segue: " + command;
   return fmt::format(
       "runs outside the broker in Segue: bind a QUEUE to the exchange {} with the key {}, and run: "
       "{}",
-      shell_word(shovel.text("src-exchange", "")), shell_word(shovel.text("src-exchange-key", "")),
+      in_quotes(shovel.text("src-exchange", "")), in_quotes(shovel.text("src-exchange-key", "")),
       command);
 }
 
@@ -131,7 +124,7 @@ void write_notes(JsonWriter& json, const ReadDefinitions& document) {
   json.key("notes").begin_array();
   for (const DefinitionNote& note : document.notes) {
     json.begin_object().field("object", note.object).field("text", note.text);
-    json.field("left_out", note.left_out).end_object();
+    json.field("left_out", note.left_out).field("kind", note.kind()).end_object();
   }
   json.end_array();
 }

@@ -9,6 +9,9 @@
 
 namespace segue {
 
+inline constexpr const char* kNoPasswordNote =
+    "has no password, and can log in only with a client certificate";
+
 /// Adds a note for each object of a RabbitMQ document that can be imported, but will behave
 /// differently in `cluster`. `home` is the virtual host that the objects' labels omit.
 void add_behavior_notes(ReadDefinitions& document, const v1::ClusterStatusOk& cluster,

@@ -7,47 +7,6 @@
 
 namespace segue {
 
-ImportPlan plan_import(const Definitions& wanted, const Definitions& current,
-                       const std::string& home, bool update) {
-  ImportPlan plan;
-  const CatalogState existing = catalog_of(current);
-  for (DefinedObject& object : objects_of(wanted, home)) {
-    Compared result = compare(object, existing);
-    if (result.password_unknown && update) {
-      result.difference = "password_hash may differ";
-    } else if (result.state == Compared::State::kEqual) {
-      ++plan.equal;
-      continue;
-    }
-    object.difference = std::move(result.difference);
-    v1::CatalogOperation& operation = object.operation;
-    if (operation.has_declare_queue()) operation.mutable_declare_queue()->set_update(update);
-    if (operation.has_declare_vhost() && object.exists()) {
-      operation.mutable_declare_vhost()->set_update(update);
-    }
-    plan.objects.push_back(std::move(object));
-  }
-  return plan;
-}
-
-std::vector<std::span<const DefinedObject>> batches_of(std::span<const DefinedObject> objects,
-                                                       std::size_t max_size) {
-  // Other users wait for the administrators, because a cluster's first user must be one.
-  const auto alike = [](const DefinedObject& a, const DefinedObject& b) {
-    return a.vhost == b.vhost && a.operation.kind_case() == b.operation.kind_case() &&
-           a.operation.set_user().administrator() == b.operation.set_user().administrator() &&
-           a.operation.set_user().remove_password() == b.operation.set_user().remove_password();
-  };
-  std::vector<std::span<const DefinedObject>> batches;
-  while (!objects.empty()) {
-    std::size_t size = 1;
-    while (size < max_size && size < objects.size() && alike(objects[0], objects[size])) ++size;
-    batches.push_back(objects.first(size));
-    objects = objects.subspan(size);
-  }
-  return batches;
-}
-
 v1::Request request_for(const v1::CatalogOperation& operation) {
   v1::Request request;
   if (operation.has_declare_vhost()) {
@@ -84,6 +43,17 @@ v1::Request request_for(const v1::CatalogOperation& operation) {
   } else {
     *request.mutable_set_permission() = operation.set_permission();
   }
+  return request;
+}
+
+v1::Request unbind_request(const v1::BindingDefinition& binding) {
+  v1::Request request;
+  v1::Unbind& unbind = *request.mutable_unbind();
+  unbind.set_exchange(binding.exchange());
+  unbind.set_queue(binding.queue());
+  unbind.set_to_exchange(binding.to_exchange());
+  unbind.set_routing_key(binding.routing_key());
+  *unbind.mutable_arguments() = binding.arguments();
   return request;
 }
 

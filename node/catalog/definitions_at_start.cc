@@ -15,6 +15,14 @@ constexpr std::size_t kMaxDefinitionsInFlight = 5000;
 constexpr Duration kMinDefinitionsBackoff = std::chrono::seconds(1);
 constexpr Duration kMaxDefinitionsBackoff = std::chrono::seconds(30);
 
+void log_note(Logger& log, const std::string& path, const DefinitionNote& note) {
+  const bool is_alert = note.alert != DefinitionNote::Alert::kNone;
+  const char* event = is_alert ? "definition_warning" : "definition_adapted";
+  if (note.left_out) event = "definition_skipped";
+  log.log(note.left_out || is_alert ? LogLevel::kWarn : LogLevel::kInfo, event,
+          {{"document", path}, {"object", note.object}, {"detail", note.text}});
+}
+
 }  // namespace
 
 Result<std::vector<DefinitionsDocument>> load_definitions_documents(
@@ -43,21 +51,40 @@ Result<std::vector<DefinitionsDocument>> load_definitions_documents(
 
 DefinitionsAtStart::DefinitionsAtStart(std::vector<DefinitionsDocument> documents,
                                        CatalogLeader& leader, Logger& log)
-    : counts_(documents.size()), leader_(leader), log_(log) {
+    : leader_(leader), log_(log) {
   for (DefinitionsDocument& document : documents) {
     if (document.only_without_users && leader_.proposed_state().users().count() > 0) continue;
-    for (const DefinitionNote& note : document.read.notes) {
-      log_.log(note.left_out ? LogLevel::kWarn : LogLevel::kInfo,
-               note.left_out ? "definition_skipped" : "definition_adapted",
-               {{"document", document.path}, {"object", note.object}, {"detail", note.text}});
-    }
+    for (const DefinitionNote& note : document.read.notes) log_note(log_, document.path, note);
     for (DefinedObject& object :
          objects_of(std::exchange(document.read.definitions, {}), std::string(kDefaultVhost))) {
       objects_.push_back({std::move(object), paths_.size()});
     }
+    importers_.emplace_back(OnConflict::kKeep, listener_for(document.path));
     paths_.push_back(std::move(document.path));
   }
+  // An object may depend on one in a later file, such as a binding on its queue.
+  std::ranges::stable_sort(objects_, {}, [](const Object& object) {
+    const v1::CatalogOperation& operation = object.wanted.operation;
+    if (operation.has_declare_vhost()) return 0;
+    return operation.has_bind() || operation.has_set_permission() ? 2 : 1;
+  });
   failed_ = objects_.size();
+}
+
+Importer::Listener DefinitionsAtStart::listener_for(const std::string& path) {
+  Importer::Listener listener;
+  listener.on_kept = [this, path](const DefinedObject& object) {
+    log_.warn("definition_differs", {{"document", path},
+                                     {"object", object.text},
+                                     {"difference", object.difference},
+                                     {"detail", "the existing object is unchanged"}});
+  };
+  listener.on_refused = [this, path](const DefinedObject& object, const Status& reason) {
+    log_.warn("definition_refused",
+              {{"document", path}, {"object", object.text}, {"reason", reason}});
+  };
+  listener.on_warning = [this, path](const DefinitionNote& note) { log_note(log_, path, note); };
+  return listener;
 }
 
 void DefinitionsAtStart::step(TimePoint now) {
@@ -87,37 +114,17 @@ bool DefinitionsAtStart::can_submit() const {
 void DefinitionsAtStart::submit(std::size_t number) {
   Object& object = objects_[number];
   if (object.outcome != Outcome::kPending) return;
-  Counts& counts = counts_[object.document];
-  const Compared compared = compare(object.wanted, leader_.proposed_state());
-  if (compared.state == Compared::State::kEqual) {
-    ++counts.equal;
-    object.outcome = Outcome::kFinished;
-    return;
-  }
-  if (compared.state == Compared::State::kDifferent) {
-    ++counts.different;
-    object.outcome = Outcome::kFinished;
-    return log_.warn("definition_differs", {{"document", paths_[object.document]},
-                                            {"object", object.wanted.text},
-                                            {"difference", compared.difference},
-                                            {"detail", "the existing object is unchanged"}});
-  }
-  const v1::UserDefinition* const user =
-      leader_.proposed_state().users().find(object.wanted.operation.set_permission().user());
-  Status allowed = user == nullptr ? Status() : check_restrictions(object.wanted, *user);
-  if (allowed) {
+  Importer& importer = importers_[object.document];
+  if (importer.prepare(object.wanted, leader_.proposed_state())) {
     object.outcome = Outcome::kSubmitted;
     ++in_flight_;
-    allowed = leader_.submit(
+    const Status allowed = leader_.submit(
         object.wanted.operation,
         [this, number](const v1::CatalogOutcome& outcome) { on_reply(number, outcome); });
+    if (allowed) return;
+    importer.record(object.wanted, allowed);
   }
-  if (allowed) return;
-  ++counts.refused;
   object.outcome = Outcome::kFinished;
-  log_.warn(
-      "definition_refused",
-      {{"document", paths_[object.document]}, {"object", object.wanted.text}, {"reason", allowed}});
 }
 
 void DefinitionsAtStart::on_reply(std::size_t number, const v1::CatalogOutcome& outcome) {
@@ -126,7 +133,7 @@ void DefinitionsAtStart::on_reply(std::size_t number, const v1::CatalogOutcome& 
   // If the leader refused the operation immediately, submit() has already handled that.
   if (object.outcome == Outcome::kFinished) return;
   if (!outcome.has_error()) {
-    ++counts_[object.document].created;
+    importers_[object.document].record(object.wanted, {});
     object.outcome = Outcome::kFinished;
   } else {
     object.outcome = Outcome::kPending;
@@ -155,12 +162,12 @@ void DefinitionsAtStart::schedule_retry(TimePoint now) {
 
 void DefinitionsAtStart::finish() {
   for (std::size_t document = 0; document < paths_.size(); ++document) {
-    const Counts& counts = counts_[document];
+    const ImportCounts& counts = importers_[document].counts();
     log_.info("definitions_applied", {{"document", paths_[document]},
-                                      {"created", counts.created},
-                                      {"equal", counts.equal},
-                                      {"different", counts.different},
-                                      {"refused", counts.refused}});
+                                      {"created", std::uint64_t{counts.created}},
+                                      {"equal", std::uint64_t{counts.equal}},
+                                      {"different", std::uint64_t{counts.kept}},
+                                      {"refused", std::uint64_t{counts.refused}}});
   }
   state_ = State::kDone;
   first_pass_ = false;

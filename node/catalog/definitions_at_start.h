@@ -8,6 +8,7 @@
 #include "common/base/clock.h"
 #include "common/base/status.h"
 #include "common/definitions/definitions.h"
+#include "common/definitions/importer.h"
 #include "common/process/logging.h"
 #include "node/catalog/catalog_leader.h"
 
@@ -57,10 +58,9 @@ class DefinitionsAtStart {
     std::size_t document;
     Outcome outcome = Outcome::kPending;
   };
-  struct Counts {
-    std::uint64_t created = 0, equal = 0, different = 0, refused = 0;
-  };
 
+  /// Returns a listener that logs the results of the document at `path`.
+  Importer::Listener listener_for(const std::string& path);
   bool can_submit() const;
   void submit(std::size_t number);
   void on_reply(std::size_t number, const v1::CatalogOutcome& outcome);
@@ -68,7 +68,7 @@ class DefinitionsAtStart {
   void finish();
 
   std::vector<std::string> paths_;
-  std::vector<Counts> counts_;  // one per document
+  std::vector<Importer> importers_;  // one per document
   std::vector<Object> objects_;
   CatalogLeader& leader_;
   Logger& log_;

@@ -1,15 +1,16 @@
 #include <fmt/format.h>
 
 #include <nlohmann/json.hpp>
+#include <set>
 #include <span>
 #include <utility>
 
-#include "common/catalog/limits.h"
 #include "common/catalog/users.h"
 #include "common/definitions/definitions_export.h"
 #include "common/definitions/import_changes.h"
 #include "common/definitions/import_notes.h"
 #include "common/definitions/import_plan.h"
+#include "common/definitions/importer.h"
 #include "common/json/objects/object_json.h"
 #include "router/api/routes.h"
 
@@ -91,22 +92,6 @@ Reply export_definitions(Call& call) {
 
 // ---- import
 
-/// Makes the operation of a user or virtual host keep the settings that the document omits. An
-/// import through the API adds and replaces settings, but removes none.
-Status keep_settings(ApiSession& session, DefinedObject& object) {
-  for (const auto& limit : kUserLimitChanges) {
-    if (limit.of(object.operation.set_user()) != kRemoveLimit) continue;
-    limit.set(*object.operation.mutable_set_user(), std::nullopt);
-  }
-  if (!object.operation.has_declare_vhost()) return {};
-  object.operation.mutable_declare_vhost()->set_update(true);
-  v1::VhostDefinition& wanted = *object.operation.mutable_declare_vhost()->mutable_vhost();
-  return each_vhost(session, object.vhost, [&](const v1::VhostDescription& current) {
-    wanted.MergeFrom(std::exchange(wanted, current.definition()));
-    return Status();
-  });
-}
-
 /// Makes `object` belong to `vhost`, whichever virtual host the document has named.
 void move_to_vhost(DefinedObject& object, const std::string& vhost) {
   object.vhost = vhost;
@@ -119,24 +104,74 @@ void move_to_vhost(DefinedObject& object, const std::string& vhost) {
   if (operation.has_set_policy()) operation.mutable_set_policy()->set_vhost(vhost);
 }
 
-/// Creates `objects`, which have the same kind and virtual host. Returns the first refusal.
-Status create_objects(ApiSession& session, std::span<const DefinedObject> objects) {
-  const DefinedObject& first = objects.front();
-  Status failure = session.enter(first.operation.has_declare_vhost() ? "" : first.vhost);
-  const DefinedObject* refused = &first;
-  if (failure) {
-    std::vector<v1::Request> requests;
-    for (const DefinedObject& object : objects) requests.push_back(request_for(object.operation));
-    SEGUE_ASSIGN_OR_RETURN(replies, session.request_all(std::move(requests)));
-    const auto failed = std::ranges::find_if(replies, &v1::Reply::has_error);
-    if (failed == replies.end()) return {};
-    failure = status_of(failed->error());
-    refused += failed - replies.begin();
+/// Adds the existing queues on which conditional objects depend to `current`.
+Status collect_needed_queues(ApiSession& session, const std::vector<DefinedObject>& objects,
+                             Definitions& current) {
+  std::map<std::string, std::set<std::string>> needed;  // by virtual host
+  for (const DefinedObject& object : objects) {
+    const v1::CatalogOperation& operation = object.operation;
+    if (!object.is_conditional || !current.vhosts.contains(object.vhost)) continue;
+    needed[object.vhost].insert(operation.has_bind() ? operation.bind().queue()
+                                                     : operation.declare_queue().queue().name());
   }
-  return Status(
-      failure.code() == Code::kNotFound ? Code::kPreconditionFailed : failure.code(),
-      fmt::format("{}: {}; earlier objects were imported, and repeating the import is safe",
-                  refused->text, failure.message()));
+  for (const auto& vhost : needed) {
+    SEGUE_RETURN_IF_ERROR(session.enter(vhost.first));
+    const auto add = [&](const v1::QueueDescription& queue) {
+      if (vhost.second.contains(queue.name()))
+        current.queues[{vhost.first, queue.name()}] = queue_definition(vhost.first, queue);
+      return Status();
+    };
+    SEGUE_RETURN_IF_ERROR(each_queue(session, queue_definitions(), add));
+  }
+  return {};
+}
+
+/// Sends `objects`, which have the same kind and virtual host, and returns the answer to each.
+Result<std::vector<std::optional<Status>>> send_objects(
+    ApiSession& session, std::span<const DefinedObject* const> objects) {
+  const DefinedObject& first = *objects.front();
+  const Status entered = session.enter(first.operation.has_declare_vhost() ? "" : first.vhost);
+  if (!entered) return std::vector<std::optional<Status>>(objects.size(), entered);
+  std::vector<v1::Request> requests;
+  for (const DefinedObject* object : objects) requests.push_back(request_for(object->operation));
+  SEGUE_ASSIGN_OR_RETURN(replies, session.request_all(std::move(requests)));
+  std::vector<std::optional<Status>> answers;
+  for (const v1::Reply& reply : replies)
+    answers.emplace_back(reply.has_error() ? status_of(reply.error()) : Status());
+  return answers;
+}
+
+/// Imports `objects` and returns the first refusal. Stops there, unless the caller has asked to
+/// skip.
+Status import_objects(Call& call, std::vector<DefinedObject>& objects, Definitions& current,
+                      Importer::Listener listener) {
+  SEGUE_RETURN_IF_ERROR(collect_needed_queues(call.session, objects, current));
+  Status skipped;  // the first refusal after which the import has continued
+  Status failure;  // the reason for stopping
+  listener.on_refused = [&](const DefinedObject& object, const Status& reason) {
+    const Code code = reason.code() == Code::kNotFound ? Code::kPreconditionFailed : reason.code();
+    const bool skips = call.flag("skip_unsupported") &&
+                       (code == Code::kPreconditionFailed || code == Code::kResourceError);
+    Status& first = skips ? skipped : failure;
+    if (!first) return;
+    first = Status(
+        code,
+        fmt::format("{}: {}; earlier objects were imported, and repeating the import is safe{}",
+                    object.text, reason.message(),
+                    skips ? ". Later objects were imported too, except for those that "
+                            "dry_run=true lists"
+                          : ""));
+  };
+  const auto send = [&](std::span<const DefinedObject* const> batch) {
+    auto answers = send_objects(call.session, batch);
+    if (answers) return std::move(*answers);
+    failure = answers.status();
+    return std::vector<std::optional<Status>>();
+  };
+  Importer(OnConflict::kMerge, std::move(listener)).run(objects, current, kImportWindow, send, [&] {
+    return !failure;
+  });
+  return failure ? skipped : failure;
 }
 
 /// Refuses a document of which something would be left out, because a client that only checks the
@@ -151,11 +186,9 @@ Status check_complete(const std::vector<DefinitionNote>& notes) {
 }
 
 /// Writes the members "refusals", "changes" and "created", which describe what an import would do.
-Status write_preview(Call& call, const std::vector<DefinedObject>& objects, JsonWriter& json) {
+Status write_preview(Call& call, std::vector<DefinedObject>& objects, Definitions& current,
+                     Importer::Listener listener, JsonWriter& json) {
   constexpr std::size_t kBytesPerObject = 3072;  // an estimate, for its three copies
-  Definitions current;
-  SEGUE_RETURN_IF_ERROR(collect_vhosts(call.session, current));
-  SEGUE_RETURN_IF_ERROR(collect_users(call.session, current));
   std::size_t counted = 0;
   const auto collect = [&] {
     SEGUE_RETURN_IF_ERROR(collect_objects(call.session, call.session.vhost(), current));
@@ -165,17 +198,14 @@ Status write_preview(Call& call, const std::vector<DefinedObject>& objects, Json
                            "use `segue definitions import --dry-run`");
   };
   SEGUE_RETURN_IF_ERROR(in_each_vhost(call, collect));
-  TrialCatalog trial(current);
   const CatalogState existing = catalog_of(current);
   JsonWriter changes;
   std::uint64_t created = 0;
   json.key("refusals").begin_array();
-  for (const DefinedObject& object : objects) {
-    const Status status = trial.apply(object.operation);
-    if (!status) {
-      json.begin_object().field("object", object.text).field("text", status.message()).end_object();
-      continue;
-    }
+  listener.on_refused = [&](const DefinedObject& object, const Status& reason) {
+    json.begin_object().field("object", object.text).field("text", reason.message()).end_object();
+  };
+  listener.on_accepted = [&](const DefinedObject& object) {
     const ImportChange change = import_change(object, existing);
     const v1::CatalogOperation& operation = object.operation;
     if (change.creates && (operation.has_declare_queue() || operation.has_declare_exchange() ||
@@ -186,7 +216,8 @@ Status write_preview(Call& call, const std::vector<DefinedObject>& objects, Json
       changes.field("settings", change.settings).field("password", change.password);
       changes.field("may_remove_messages", change.may_remove_messages).end_object();
     }
-  }
+  };
+  Importer(OnConflict::kMerge, std::move(listener)).predict(objects, current);
   json.end_array().key("changes").begin_array().raw(changes.take()).end_array();
   json.field("created", created);
   return {};
@@ -198,12 +229,12 @@ Reply import_definitions(Call& call) {
   ReadDefinitionsOptions options{.mode = ReadDefinitionsOptions::Mode::kNoteLosses};
   if (call.has("vhost")) options.vhost = call["vhost"];
   // Reading can hash passwords, so first make sure that the caller is an administrator.
-  SEGUE_RETURN_IF_ERROR(each_user(call.session, "", [](const auto&) { return Status(); }));
+  Definitions current;
+  SEGUE_RETURN_IF_ERROR(collect_users(call.session, current));
+  SEGUE_RETURN_IF_ERROR(collect_vhosts(call.session, current));
   SEGUE_ASSIGN_OR_RETURN(read, read_definitions(call.raw_body, options));
   SEGUE_ASSIGN_OR_RETURN(cluster, cluster_status(call));
   add_behavior_notes(read, cluster, options.vhost);
-  JsonWriter report;
-  write_notes(report.begin_object(), read);
   std::vector<DefinedObject> objects = objects_of(read.definitions, options.vhost);
   if (call.has("vhost")) {
     std::erase_if(objects, [&](const DefinedObject& object) {
@@ -212,30 +243,19 @@ Reply import_definitions(Call& call) {
     });
     for (DefinedObject& object : objects) move_to_vhost(object, options.vhost);
   }
-  for (DefinedObject& object : objects) SEGUE_RETURN_IF_ERROR(keep_settings(call.session, object));
+  const Importer::Listener listener{
+      .on_warning = [&](DefinitionNote note) { read.notes.push_back(std::move(note)); }};
+  JsonWriter report;
+  report.begin_object();
   if (call.flag("dry_run")) {
-    SEGUE_RETURN_IF_ERROR(write_preview(call, objects, report));
-    return ok(report.end_object());
+    SEGUE_RETURN_IF_ERROR(write_preview(call, objects, current, listener, report));
+  } else {
+    if (!call.flag("skip_unsupported")) SEGUE_RETURN_IF_ERROR(check_complete(read.notes));
+    SEGUE_RETURN_IF_ERROR(import_objects(call, objects, current, listener));
   }
-  if (!call.flag("skip_unsupported")) SEGUE_RETURN_IF_ERROR(check_complete(read.notes));
-  Status first_refusal;
-  for (const auto batch : batches_of(objects, kImportWindow)) {
-    const Status created = create_objects(call.session, batch);
-    // Stop at a refused user, whose permissions could lack their topic permissions.
-    const bool skips =
-        call.flag("skip_unsupported") && !batch.front().operation.has_set_user() &&
-        (created.code() == Code::kPreconditionFailed || created.code() == Code::kResourceError);
-    if (!skips) SEGUE_RETURN_IF_ERROR(created);
-    if (first_refusal) first_refusal = created;
-  }
-  if (!first_refusal) {
-    return Status(
-        first_refusal.code(),
-        first_refusal.message() +
-            ". Later objects were imported too, except for those that dry_run=true lists");
-  }
+  write_notes(report, read);
   // Tools for RabbitMQ expect status 204.
-  return call.flag("report") ? ok(report.end_object()) : no_content();
+  return call.flag("dry_run") || call.flag("report") ? ok(report.end_object()) : no_content();
 }
 
 }  // namespace

@@ -2407,7 +2407,7 @@ components:
     ImportReport:
       type: object
       properties:
-        notes: {type: array, items: {type: object, description: "Has object, text and left_out."}}
+        notes: {type: array, items: {type: object, description: "Has object, text, left_out and kind."}}
         refusals: {type: array, items: {type: object, description: "Only in a dry run. Has object and text."}}
         created: {type: integer, description: "Only in a dry run. The new queues, exchanges and bindings."}
         changes:

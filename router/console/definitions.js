@@ -47,7 +47,7 @@ async function previewImport({scope, file}) {
     created > 0 &&
       h('li', badge('new', 'info'), ` Queues, exchanges and bindings: ${count(created)}`),
     refusals.map((refusal) => finding('refused', 'bad', refusal)),
-    notes.map((note) => finding(note.left_out ? 'left out' : 'differs', 'warn', note)));
+    notes.map((note) => finding(note.kind === 'adapted' ? 'differs' : note.kind, 'warn', note)));
 }
 
 const importDefinitions = () => openForm({

@@ -34,7 +34,9 @@ class Members {
     const JsonValue* value = find_member(object_, name);
     if ((value == nullptr || value->is_null()) && fallback) return *fallback;
     if (value == nullptr || as_string(*value) == nullptr) {
-      fail(fmt::format("{}.{} is {}; it must be a string", path_, name, kind(value)));
+      const bool is_given = value != nullptr && !value->is_null();
+      fail(fmt::format("{}.{} is {}; it must be a string{}", path_, name, kind(value),
+                       is_given ? ", so put it in quotes" : ""));
       return {};
     }
     return *as_string(*value);
@@ -56,7 +58,7 @@ class Members {
     if (value->is_array() && std::all_of(value->begin(), value->end(), is_text)) {
       return value->get<std::vector<std::string>>();
     }
-    fail(fmt::format("{}.{} must be a list of strings", path_, name));
+    fail(fmt::format("{}.{} must be a list of strings; put numbers in quotes", path_, name));
     return {};
   }
   /// Reads the member `tags`, which RabbitMQ allows to be a list or a comma-separated string.

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/process/text_file.h"
 #include "tests/common/config/config_text.h"
 
 namespace segue {
@@ -278,13 +279,17 @@ TEST(ConfigYaml, TheNumberOfValuesIsBounded) {
   EXPECT_THAT(error_of(text + "a]"), HasSubstr("more than 100000 values"));
 }
 
+TEST(ConfigYaml, SaysWhenQuotesWouldHelp) {
+  for (const char* line : {"memory_limit: [::1]:5672\n", "memory_limit: *.created\n",
+                           "memory_limit: #1\n", "memory_limit: a: b\n"})
+    EXPECT_THAT(error_of(with(line)), HasSubstr(" in quotes")) << line;
+}
+
 TEST(ConfigYaml, RejectsBinaryDataWithItsPosition) {
   EXPECT_EQ(error_of(with("shards: \x01\n")),
             "cluster.yaml:8:9: expected UTF-8 text, found the byte '\\x01'");
-  EXPECT_EQ(error_of("cluster: \xFF\xFE"),
-            "cluster.yaml:1:10: expected UTF-8 text, found the byte "
-            "'\\xff'");
-  EXPECT_EQ(error_of("a\0b"s), "cluster.yaml:1:2: expected UTF-8 text, found the byte '\\x00'");
+  EXPECT_EQ(error_of("cluster: \xFF\xFE"), "cluster.yaml:1:10: " + std::string(kNotUtf8Text));
+  EXPECT_EQ(error_of("a\0b"s), "cluster.yaml:1:2: " + std::string(kNotUtf8Text));
   EXPECT_THAT(error_of("\x7F"
                        "ELF"),
               HasSubstr("expected UTF-8 text"));

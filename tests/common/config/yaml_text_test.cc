@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <limits>
 #include <nlohmann/json.hpp>
 #include <string>
 
@@ -46,8 +47,23 @@ TEST(YamlText, ParsesHandWrittenYaml) {
             "    none: null\n    text: \"1\\n\"\n");
 }
 
+TEST(YamlText, EditingKeepsTheTextOfEveryValue) {
+  EXPECT_EQ(parse_yaml("[007, 1.10, 1e3, True, 7, 1.5, true]")->dump(),
+            R"(["007","1.10","1e3","True",7,1.5,true])");
+}
+
+TEST(YamlText, TypedValuesFollowTheCoreSchemaOfYaml12) {
+  const auto typed = [](const char* text) { return *parse_typed_yaml(text, "", {}); };
+  EXPECT_EQ(typed("[True, FALSE, Null, ~, 007, +5, -0, 0x1F, 0o17, .5, 1., 1e3]").dump(),
+            "[true,false,null,null,7,5,0,31,15,0.5,1.0,1000.0]");
+  EXPECT_EQ(typed("[yes, off, tRue, 1_000, 0b1, 0x, 1.2.3, 12:30, ., '7']").dump(),
+            R"(["yes","off","tRue","1_000","0b1","0x","1.2.3","12:30",".","7"])");
+  EXPECT_EQ(typed("-.inf").get<double>(), -std::numeric_limits<double>::infinity());
+  EXPECT_EQ(big_integer_digits(typed("+012345678901234567890")), "12345678901234567890");
+}
+
 TEST(YamlText, ReportsErrorPositions) {
-  EXPECT_EQ(parse_yaml("a: 1\na: 2\n").status().message().find("2:1: key 'a' appears twice"), 0u);
+  EXPECT_EQ(parse_yaml("a: 1\na: 2\n").status().message().find("2:1: key 'a': duplicate key"), 0u);
   EXPECT_NE(parse_yaml("a: [1\n").status().message().find(": YAML syntax: "), std::string::npos);
   EXPECT_NE(parse_yaml("a: &x 1\n").status().message().find("anchors"), std::string::npos);
 }
@@ -57,7 +73,8 @@ TEST(YamlText, DefinitionsErrorsNameTheFileOnce) {
     return read_definitions(text, {.name = "bad.yaml"}).status().message();
   };
   EXPECT_EQ(error("a: 1\nb: &x 1\n"),
-            "bad.yaml:2:4: anchors (&name) are not supported; write the value out");
+            "bad.yaml:2:4: anchors (&name) are not supported; write the value out, or quote a "
+            "value that starts with &");
   EXPECT_EQ(error("a: 1\nb: 2\n]\n").find("bad.yaml:3:1: YAML syntax: "), 0u);
   EXPECT_EQ(error("queues: 3\n").find("bad.yaml: queues is a number"), 0u);
   EXPECT_EQ(error("{").find("bad.yaml: "), 0u);

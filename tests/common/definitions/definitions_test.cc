@@ -134,7 +134,7 @@ TEST(Definitions, DifferencesShowDesiredAndCurrentValues) {
 }
 
 TEST(Definitions, ErrorsLocateTheInvalidMember) {
-  EXPECT_NE(error_of("").find("byte"), std::string::npos) << error_of("");
+  EXPECT_NE(error_of("").find("empty file"), std::string::npos) << error_of("");
   EXPECT_NE(error_of("[]").find("an array"), std::string::npos) << error_of("[]");
   EXPECT_NE(
       error_of(R"({"segue_definitions":2, "queues": []})").find("export the definitions again"),
@@ -151,19 +151,27 @@ TEST(Definitions, ErrorsLocateTheInvalidMember) {
             "bindings[0].destination_type must be 'queue' or 'exchange'");
 }
 
-TEST(Definitions, OnlyAMigrationIgnoresUnknownFields) {
+TEST(Definitions, AnUnknownFieldIsAnErrorUnlessTheDocumentStatesAVersion) {
   for (const auto& [list, path] : std::map<std::string, std::string>{
            {R"("odd": 1)", "the document"},
+           {R"("odd": ["a comment"])", "the document"},
            {R"("vhosts": [{"name": "v", "odd": 1}])", "vhosts[0]"},
-           {R"("queues": [{"name": "a"}, {"name": "b", "odd": 1}])", "queues[1]"},
+           {R"("queues": [{"name": "a"}, {"name": "b", "odd": 1}, {"name": "c", "odd": 1}])",
+            "queues[1]"},
            {R"("users": [{"name": "u", "odd": true}])", "users[0]"},
            {R"("parameters": [{"name": "p", "component": "operator_policy",
                                "value": {"pattern": "", "odd": 1}}])",
             "parameters[0].value"}}) {
     const std::string text = R"({"rabbit_version": "4.2.5", )" + list + "}";
-    const std::string error = read_definitions(text, {}).status().message();
+    const std::string error = read_definitions("{" + list + "}", {}).status().message();
     EXPECT_TRUE(error.starts_with(path + " has an unknown member 'odd'")) << error;
-    EXPECT_TRUE(read_definitions(text, {.mode = ReadDefinitionsOptions::Mode::kMigration})) << text;
+    const auto read = read_definitions(text, {});
+    ASSERT_TRUE(read) << text;
+    ASSERT_EQ(read->notes.size(), 1u) << text;
+    EXPECT_EQ(read->notes[0].object, path);
+    EXPECT_STREQ(read->notes[0].kind(), "warning");
+    EXPECT_TRUE(
+        read_definitions(text, {.mode = ReadDefinitionsOptions::Mode::kMigration})->notes.empty());
   }
 }
 
@@ -447,7 +455,7 @@ TEST(Definitions, StartupFileMustBeRegularAndBounded) {
   EXPECT_TRUE(load_definitions(path));
   ASSERT_EQ(::truncate(path.c_str(), kMaxDefinitionsBytes + 1), 0);
   EXPECT_NE(
-      load_definitions(path).status().message().find("has 16777217 bytes; the limit is 16777216"),
+      load_definitions(path).status().message().find("has 134217729 bytes; the limit is 134217728"),
       std::string::npos);
   ASSERT_EQ(::unlink(path.c_str()), 0);
 }
