@@ -16,6 +16,7 @@
 #include "common/process/logging.h"
 #include "common/process/machine.h"
 #include "common/tcp_server/server.h"
+#include "common/text/host_port.h"
 #include "common/zmq/listener.h"
 #include "common/zmq/mailbox.h"
 #include "router/api/management_server.h"
@@ -309,13 +310,10 @@ void RouterProcessImpl::serve_certificate(const tcp::Certificate& certificate) {
 }
 
 void RouterProcessImpl::add_listener(const ListenerType& type, const std::string& bound) {
-  const std::size_t colon = bound.rfind(':');
-  std::string host = bound.substr(0, colon);
-  std::erase_if(host, [](char letter) { return letter == '[' || letter == ']'; });
   v1::Listener& listener = listeners_.emplace_back();
   listener.set_protocol(std::string(type.reported_name));
-  listener.set_ip_address(host);
-  listener.set_port(static_cast<std::uint32_t>(std::stoul(bound.substr(colon + 1))));
+  listener.set_ip_address(host_of(bound));
+  listener.set_port(static_cast<std::uint32_t>(std::stoul(port_of(bound))));
 }
 
 void RouterProcessImpl::report_listeners() {

@@ -14,6 +14,7 @@
 #include "common/definitions/import_notes.h"
 #include "common/definitions/mqtt_sessions.h"
 #include "common/rules/queue_arguments.h"
+#include "common/text/host_port.h"
 
 namespace segue::cli {
 
@@ -28,8 +29,8 @@ Result<BrokerUrl> router_amqp_url(const v1::ClusterStatusOk& cluster, const std:
     const auto listener = std::ranges::find(router->listeners(), protocol, &v1::Listener::protocol);
     if (listener == router->listeners().end()) continue;
     // Use the host by which this command reached the router, which a certificate may name.
-    const std::string host =
-        endpoint.starts_with("tcp://") ? endpoint.substr(6, endpoint.rfind(':') - 6) : "localhost";
+    const std::string_view host =
+        endpoint.starts_with("tcp://") ? split_endpoint(endpoint).host : "localhost";
     const std::string url =
         fmt::format("{}://{}:{}", protocol == "amqp" ? "amqp" : "amqps", host, listener->port());
     if (protocol != "amqp" || is_local_endpoint(endpoint))

@@ -13,6 +13,7 @@
 #include "common/config/config_values.h"
 #include "common/config/listeners.h"
 #include "common/json/reader/json_input.h"
+#include "common/text/host_port.h"
 #include "common/zmq/name_lookup.h"
 
 namespace segue::cli {
@@ -116,7 +117,7 @@ Result<std::string> full_endpoint(std::string text) {
 
 std::string wrong_port_hint(const std::vector<std::string>& routers) {
   for (const std::string& router : routers) {
-    const std::string port = router.substr(router.rfind(':') + 1);
+    const std::string port = port_of(router);
     for (const ListenerType& type : listener_types()) {
       const bool amqp = type.protocol == "amqp";
       if (port != std::to_string(type.port) || (!amqp && type.protocol != "http")) continue;

@@ -11,6 +11,8 @@
 #include <cstring>
 #include <string_view>
 
+#include "common/text/host_port.h"
+
 namespace segue::cli {
 
 namespace {
@@ -32,16 +34,15 @@ int try_listen(const addrinfo& address) {
 }
 
 int try_tcp(const std::string& address) {
-  const std::size_t colon = address.rfind(':');
-  if (colon == std::string::npos) return 0;
-  std::string host = address.substr(0, colon);
-  if (host.size() > 2 && host.front() == '[') host = host.substr(1, host.size() - 2);
+  const std::string host = host_of(address);
+  const std::string port = port_of(address);
+  if (port.empty()) return 0;
   addrinfo hints{};
   hints.ai_socktype = SOCK_STREAM;
   hints.ai_flags = AI_PASSIVE | AI_NUMERICSERV;
   addrinfo* found = nullptr;
   const char* name = host == "*" ? nullptr : host.c_str();
-  if (::getaddrinfo(name, address.c_str() + colon + 1, &hints, &found) != 0) return 0;
+  if (::getaddrinfo(name, port.c_str(), &hints, &found) != 0) return 0;
   const int error = try_listen(*found);
   ::freeaddrinfo(found);
   // Leave other errors, such as a non-local address, for the router to report.

@@ -54,20 +54,4 @@ std::string Bundle::file(const std::string& name) const {
   return found == files.end() ? "" : found->second;
 }
 
-std::string host_of(const std::string& address) {
-  const std::size_t scheme = address.find("://");
-  const std::size_t start = scheme == std::string::npos ? 0 : scheme + 3;
-  std::string host = address.substr(start, address.rfind(':') - start);
-  return host.starts_with('[') ? host.substr(1, host.size() - 2) : host;
-}
-
-std::string port_of(const std::string& address) {
-  return address.substr(address.rfind(':') + 1);
-}
-
-std::string make_address(std::string_view prefix, const std::string& host, std::string_view port) {
-  const bool is_ip6 = host.find(':') != std::string::npos;
-  return fmt::format("{}{}:{}", prefix, is_ip6 ? "[" + host + "]" : host, port);
-}
-
 }  // namespace segue::cli

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "common/base/status.h"
+#include "common/text/host_port.h"
 
 namespace segue::cli {
 
@@ -44,11 +45,5 @@ struct Bundle {
   /// Returns a file's content, or an empty string if the bundle has no such file.
   std::string file(const std::string& name) const;
 };
-
-/// Returns the host of an endpoint, URL or host:port, without the brackets of an IPv6 address.
-std::string host_of(const std::string& address);
-std::string port_of(const std::string& address);
-/// Returns `prefix` followed by host:port, with an IPv6 address in brackets.
-std::string make_address(std::string_view prefix, const std::string& host, std::string_view port);
 
 }  // namespace segue::cli

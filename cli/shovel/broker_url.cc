@@ -11,6 +11,7 @@
 #include "cli/terminal/console.h"
 #include "common/crypto/password.h"
 #include "common/http_client/http_client.h"
+#include "common/text/host_port.h"
 
 namespace segue::cli {
 
@@ -84,8 +85,7 @@ Result<BrokerUrl> BrokerUrl::parse(const std::string& text, Protocol protocol,
 }
 
 std::string BrokerUrl::authority() const {
-  return host.find(':') == std::string::npos ? fmt::format("{}:{}", host, port)
-                                             : fmt::format("[{}]:{}", host, port);
+  return make_address("", host, std::to_string(port));
 }
 
 void hide_password(char* argument) {

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "common/config/config_values.h"
+#include "common/text/host_port.h"
 #include "common/text/parse_integer.h"
 
 namespace segue {
@@ -29,12 +30,9 @@ bool is_port(std::string_view text) {
 }
 
 Status check_tcp(std::string_view text, EndpointUse use) {
-  const std::string_view address = text.substr(kTcp.size());
-  const std::size_t colon = address.rfind(':');
-  if (colon == std::string_view::npos)
-    return unexpected_value("tcp://host:port, with a port", text);
-  const std::string_view host = address.substr(0, colon);
-  if (!is_port(address.substr(colon + 1))) return unexpected_value("a port from 1 to 65535", text);
+  const auto [host, port] = split_endpoint(text);
+  if (port.empty()) return unexpected_value("tcp://host:port, with a port", text);
+  if (!is_port(port)) return unexpected_value("a port from 1 to 65535", text);
   const bool all_addresses = host == "*" || host == "0.0.0.0" || host == "[::]";
   if (all_addresses && use == EndpointUse::kListen) return Status::ok();
   if (all_addresses) {
@@ -71,9 +69,7 @@ Status check_endpoint(std::string_view text, EndpointUse use) {
 Status check_http_address(std::string_view text) {
   // An empty address lets an environment variable switch a listener off.
   if (text.empty()) return Status::ok();
-  const std::size_t colon = text.rfind(':');
-  const std::string_view host = text.substr(0, colon);
-  const std::string_view port = colon == std::string_view::npos ? "" : text.substr(colon + 1);
+  const auto [host, port] = split_host_port(text);
   if ((host == "*" || is_ip6(host) || is_host_name(host)) && (port == "0" || is_port(port))) {
     return Status::ok();
   }
@@ -88,13 +84,8 @@ Status check_server_url(std::string_view text) {
             "expected a URL without credentials; use the keys 'user' and 'password'"};
   }
   if (text.starts_with("http://") || text.starts_with("https://")) {
-    const std::string_view address = text.substr(text.find("//") + 2);
-    const std::size_t colon = address.rfind(':');
-    const std::string_view host = address.substr(0, colon);
-    if (colon != std::string_view::npos && is_port(address.substr(colon + 1)) &&
-        (is_ip6(host) || is_host_name(host))) {
-      return Status::ok();
-    }
+    const auto [host, port] = split_endpoint(text);
+    if (is_port(port) && (is_ip6(host) || is_host_name(host))) return Status::ok();
   }
   return unexpected_value("http://host:port or https://host:port, without a path, or unix:///path",
                           text);
@@ -109,7 +100,7 @@ Status check_allowed_host(std::string_view text) {
 
 bool is_local_endpoint(std::string_view endpoint) {
   if (!endpoint.starts_with(kTcp)) return endpoint.starts_with(kIpc);
-  const std::string host(endpoint.substr(kTcp.size(), endpoint.rfind(':') - kTcp.size()));
+  const std::string host(split_endpoint(endpoint).host);
   in_addr address{};
   if (inet_pton(AF_INET, host.c_str(), &address) == 1) return host.starts_with("127.");
   return host == "localhost" || host == "[::1]";

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/utf8.h"
+#include "common/text/host_port.h"
 #include "common/text/ip_address.h"
 
 namespace segue::http {
@@ -20,7 +21,7 @@ void AllowedHosts::set(std::vector<std::string> names) {
 bool AllowedHosts::allows(std::string_view header) const {
   // Browsers always send the header, and put only IPv6 addresses in brackets.
   if (header.empty() || header.starts_with('[')) return true;
-  std::string host = boost::to_lower_copy(std::string(header.substr(0, header.find(':'))));
+  std::string host = boost::to_lower_copy(std::string(split_host_port(header).host));
   if (host.ends_with('.')) host.pop_back();
   if (host == "localhost" || IpAddress::parse(host)) return true;
   const std::lock_guard lock(mutex_);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "common/text/host_port.h"
+
 namespace segue::tcp {
 namespace {
 
@@ -69,8 +71,9 @@ Result<Parsed> parse_binary(std::string_view input) {
 std::optional<IpAddress> parse_hop(std::string_view hop) {
   hop.remove_prefix(std::min(hop.size(), hop.find_first_not_of(" \t")));
   hop = hop.substr(0, hop.find_last_not_of(" \t") + 1);
-  if (hop.starts_with('[')) return IpAddress::parse(hop.substr(1, hop.find(']') - 1));
-  return IpAddress::parse(std::ranges::count(hop, ':') == 1 ? hop.substr(0, hop.find(':')) : hop);
+  const bool is_bare_ip6 = !hop.starts_with('[') && std::ranges::count(hop, ':') > 1;
+  if (is_bare_ip6) return IpAddress::parse(hop);
+  return IpAddress::parse(host_of(split_host_port(hop).host));
 }
 
 }  // namespace

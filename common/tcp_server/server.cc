@@ -7,6 +7,7 @@
 #include <sstream>
 
 #include "common/tcp_server/server_loop.h"
+#include "common/text/host_port.h"
 
 namespace segue::tcp {
 
@@ -22,13 +23,11 @@ constexpr std::chrono::milliseconds kCatchUpPause{1};
 /// Opens a listening socket on host:port. [::] accepts IPv4 and IPv6, or only IPv4 if the kernel
 /// lacks IPv6. Throws boost::system::system_error.
 asio::ip::tcp::acceptor bind_address(asio::io_context& io, const std::string& address) {
-  const std::size_t colon = address.rfind(':');
-  std::string host = address.substr(0, colon);
-  if (host.starts_with('[')) host = host.substr(1, host.size() - 2);
+  std::string host = host_of(address);
   if (host == "*") host = "0.0.0.0";
   if (host == "localhost") host = "127.0.0.1";
   const auto endpoints = asio::ip::tcp::resolver(io).resolve(
-      host, address.substr(colon + 1), asio::ip::tcp::resolver::numeric_service);
+      host, port_of(address), asio::ip::tcp::resolver::numeric_service);
   asio::ip::tcp::endpoint endpoint = endpoints.begin()->endpoint();
   if (endpoint.address() != asio::ip::address_v6::any()) return {io, endpoint};
   asio::ip::tcp::acceptor socket(io);

@@ -11,6 +11,8 @@
 #include <thread>
 #include <utility>
 
+#include "common/text/host_port.h"
+
 namespace segue {
 
 namespace {
@@ -74,16 +76,14 @@ std::string endpoint_with_scheme(const std::string& endpoint) {
 }
 
 std::string name_in_endpoint(const std::string& endpoint) {
-  const std::size_t colon = endpoint.rfind(':');
-  if (!endpoint.starts_with(kTcpScheme) || colon < kTcpScheme.size()) return {};
-  std::string host = endpoint.substr(kTcpScheme.size(), colon - kTcpScheme.size());
-  return is_address(host) ? std::string() : host;
+  const auto [host, port] = split_endpoint(endpoint);
+  if (!endpoint.starts_with(kTcpScheme) || port.empty()) return {};
+  std::string name(host);
+  return is_address(name) ? std::string() : name;
 }
 
 std::string endpoint_at(const std::string& endpoint, const std::string& address) {
-  const std::string port = endpoint.substr(endpoint.rfind(':'));
-  const bool ip6 = address.find(':') != std::string::npos;
-  return std::string(kTcpScheme) + (ip6 ? fmt::format("[{}]", address) : address) + port;
+  return make_address(kTcpScheme, address, port_of(endpoint));
 }
 
 }  // namespace segue

@@ -6,6 +6,7 @@
 
 #include "common/catalog/membership.h"
 #include "common/config/config_values.h"
+#include "common/text/host_port.h"
 
 namespace segue::node {
 
@@ -62,8 +63,7 @@ Result<std::optional<FetchedCatalog>> check_first_start(storage::FileSystem& fil
 Status check_new_cluster(const ClusterConfig& config) {
   std::set<std::string> hosts;
   for (const NodeConfig& node : config.nodes) {
-    if (!is_local_endpoint(node.endpoint))
-      hosts.insert(node.endpoint.substr(0, node.endpoint.rfind(':')));
+    if (!is_local_endpoint(node.endpoint)) hosts.insert(host_of(node.endpoint));
   }
   if (config.replication.is_factor_stated || hosts.size() < 2) return {};
   return {Code::kNotAllowed,

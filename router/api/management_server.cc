@@ -12,6 +12,7 @@
 #include "common/json/objects/object_json.h"
 #include "common/process/descriptor_limit.h"
 #include "common/sockets/connection_guard.h"
+#include "common/text/host_port.h"
 #include "router/api/embedded_files.h"
 #include "router/api/request_guard.h"
 #include "router/base/errors.h"
@@ -127,9 +128,9 @@ void ManagementServer::reload(const ClusterConfig& config) {
   std::vector<std::string> names = config.http.allowed_hosts;
   const std::string plain = listen_address(self_, "http");
   const std::string secure = listen_address(self_, "https");
-  for (std::string_view address : {self_.endpoint, plain, secure}) {
-    if (address.starts_with("tcp://")) address.remove_prefix(6);
-    if (!address.starts_with('*')) names.emplace_back(address.substr(0, address.rfind(':')));
+  for (const std::string& address : {self_.endpoint, plain, secure}) {
+    const std::string_view host = split_endpoint(address).host;
+    if (!host.starts_with('*')) names.emplace_back(host);
   }
   hosts_.set(std::move(names));
 }
