@@ -1,9 +1,12 @@
 #include "common/text/time_text.h"
 
 #include <fmt/format.h>
+#include <google/protobuf/util/time_util.h>
 
+#include <algorithm>
 #include <charconv>
 #include <ctime>
+#include <optional>
 
 namespace segue {
 
@@ -22,73 +25,48 @@ Status invalid_time(std::string_view text) {
                   text));
 }
 
-bool read_number(std::string_view& text, std::size_t digits, int* number) {
-  if (text.size() < digits) return false;
-  const char* const end = text.data() + digits;
-  const auto [stopped, error] = std::from_chars(text.data(), end, *number);
-  if (error != std::errc() || stopped != end || *number < 0 || text.front() == '-') return false;
-  text.remove_prefix(digits);
-  return true;
+/// Returns true if `text` has the form of `pattern`, in which each digit is the highest allowed.
+bool has_form(std::string_view text, std::string_view pattern) {
+  return std::ranges::equal(text, pattern, [](char found, char wanted) {
+    return wanted >= '0' && wanted <= '9' ? found >= '0' && found <= wanted : found == wanted;
+  });
 }
 
-bool skip(std::string_view& text, std::string_view one_of) {
-  if (text.empty() || one_of.find(text.front()) == std::string_view::npos) return false;
-  text.remove_prefix(1);
-  return true;
-}
-
-bool read_fraction(std::string_view& text, int* ms) {
-  if (!skip(text, ".")) return true;
-  int scale = 100;
-  while (scale > 0 && !text.empty() && text.front() >= '0' && text.front() <= '9') {
-    *ms += (text.front() - '0') * scale;
-    scale /= 10;
-    text.remove_prefix(1);
+/// Removes the zone from the end of `text`, and returns its offset from UTC.
+std::chrono::minutes take_zone(std::string& text) {
+  if (text.ends_with('Z')) {
+    text.pop_back();
+    return {};
   }
-  return scale < 100;
+  const std::string zone = text.substr(text.size() - std::min<std::size_t>(text.size(), 6));
+  if (!has_form(zone, "+99:59") && !has_form(zone, "-99:59")) return {};
+  const std::chrono::hours hours(std::stoi(zone.substr(1, 2)));
+  if (hours.count() > 23) return {};
+  text.resize(text.size() - zone.size());
+  return (zone[0] == '-' ? -1 : 1) * (hours + std::chrono::minutes(std::stoi(zone.substr(4))));
 }
 
-bool read_zone(std::string_view& text, std::chrono::minutes* offset) {
-  const int sign = text.starts_with('-') ? -1 : 1;
-  if (skip(text, "Zz") || !skip(text, "+-")) return true;
-  int hours = 0;
-  int minutes = 0;
-  if (!read_number(text, 2, &hours) || !skip(text, ":") || !read_number(text, 2, &minutes))
-    return false;
-  *offset = std::chrono::minutes(sign * (60 * hours + minutes));
-  return hours < 24 && minutes < 60;
-}
-
-bool read_utc_time(std::string_view text, UtcTime* time) {
-  int year = 0;
-  int month = 0;
-  int day = 0;
-  int hour = 0;
-  int minute = 0;
-  int second = 0;
-  int ms = 0;
-  const bool read = read_number(text, 4, &year) && skip(text, "-") &&
-                    read_number(text, 2, &month) && skip(text, "-") && read_number(text, 2, &day) &&
-                    skip(text, "Tt ") && read_number(text, 2, &hour) && skip(text, ":") &&
-                    read_number(text, 2, &minute) && skip(text, ":") &&
-                    read_number(text, 2, &second) && read_fraction(text, &ms);
-  std::chrono::minutes offset{0};
-  if (!read || !read_zone(text, &offset) || !text.empty() || hour > 23 || minute > 59 ||
-      second > 59)
-    return false;
-  const std::chrono::year_month_day date{std::chrono::year(year),
-                                         std::chrono::month(static_cast<unsigned>(month)),
-                                         std::chrono::day(static_cast<unsigned>(day))};
-  if (!date.ok()) return false;
-  *time = std::chrono::sys_days(date) + std::chrono::hours(hour) + std::chrono::minutes(minute) +
-          std::chrono::seconds(second) + milliseconds(ms) - offset;
-  return true;
+std::optional<UtcTime> read_date(std::string text) {
+  for (char& letter : text) {
+    if (letter == 't' || letter == ' ') letter = 'T';
+    if (letter == 'z') letter = 'Z';
+  }
+  // The library must not see the zone: it throws if an offset leads beyond the year 9999.
+  const std::chrono::minutes offset = take_zone(text);
+  // Check the form here, because each version of the library tolerates other deviations.
+  constexpr std::string_view kForm = "9999-99-99T99:59:59.999";
+  google::protobuf::Timestamp time;
+  if (text.ends_with('.') ||
+      !has_form(text, kForm.substr(0, std::max(text.size(), kForm.find('.')))) ||
+      !google::protobuf::util::TimeUtil::FromString(text + "Z", &time)) {
+    return std::nullopt;
+  }
+  return UtcTime(milliseconds(time.seconds() * 1000 + time.nanos() / 1'000'000) - offset);
 }
 
 }  // namespace
 
 Result<UtcTime> parse_time(std::string_view text) {
-  UtcTime time;
   std::int64_t ms = 0;
   const char* const end = text.data() + text.size();
   const auto [stopped, error] = std::from_chars(text.data(), end, ms);
@@ -96,8 +74,9 @@ Result<UtcTime> parse_time(std::string_view text) {
     if (ms < 1 || ms > kLatestMs) return invalid_time(text);
     return UtcTime(milliseconds(ms));
   }
-  if (!read_utc_time(text, &time) || time <= UtcTime()) return invalid_time(text);
-  return time;
+  const std::optional<UtcTime> time = read_date(std::string(text));
+  if (!time || *time <= UtcTime()) return invalid_time(text);
+  return *time;
 }
 
 void append_time(std::string& out, std::int64_t wall_ms) {
