@@ -5,8 +5,7 @@
 
 #include "client/wire/convert.h"
 #include "client/wire/frame_reader.h"
-#include "common/base/utf8.h"
-#include "common/process/regular_file.h"
+#include "common/process/text_file.h"
 
 namespace segue::client {
 
@@ -15,13 +14,8 @@ namespace {
 constexpr std::uint32_t kProtocolVersion = 1;
 
 segue::Result<std::string> read_password(const std::string& path) {
-  constexpr std::size_t kMaxFileBytes = 64 << 10;
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-  SEGUE_ASSIGN_OR_RETURN(text, read_regular_file(path, kMaxFileBytes));
-  if (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
-  text.resize(std::min(text.find_first_of("\r\n"), text.size()));
-  if (text.empty() || !is_utf8(text) || text.find('\0') != std::string::npos)
-    return segue::Status(Code::kInvalidConfig, "it must start with a password in UTF-8");
+  SEGUE_ASSIGN_OR_RETURN(text, read_secret_file(path));
+  if (text.empty()) return segue::Status(Code::kInvalidConfig, "it must start with a password");
   return std::move(text);
 }
 

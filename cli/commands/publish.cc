@@ -11,6 +11,7 @@
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/input_file.h"
 #include "cli/terminal/table_output.h"
+#include "common/process/text_file.h"
 #include "common/text/time_text.h"
 
 namespace segue::cli {
@@ -195,8 +196,10 @@ class PublishCommand final : public SessionCommand {
                    const LineSplitter::Line& line, std::size_t number) {
     client::Status status;
     if (ndjson_) {
-      if (line.text.find_first_not_of(" \t\r") == std::string_view::npos) return kExitOk;
-      Result<client::Message> message = parse_message(line.text, header_);
+      const Result<std::string_view> text = utf8_text(line.text);
+      if (text && text->find_first_not_of(" \t\r") == std::string_view::npos) return kExitOk;
+      Result<client::Message> message =
+          text ? parse_message(*text, header_) : usage_error(std::string(kNotUtf8Text));
       if (!message) {
         console.note(fmt::format("segue: {}:{}: {}", input_name(), number,
                                  printable(message.status().message())));
@@ -230,7 +233,7 @@ class PublishCommand final : public SessionCommand {
       if (!read.is_ok()) return fail(console, read.message(), kExitInputOutput);
       if (console.stop_requested()) return kExitInterrupted;
       body += block;
-      if (body.size() > limit) {
+      if (std::max(body.size(), input.total_bytes()) > limit) {
         console.note(
             fmt::format("segue: the input is larger than {}, the cluster's limit for a message",
                         human_bytes(limit)));

@@ -13,6 +13,7 @@
 #include "common/config/config_values.h"
 #include "common/config/listeners.h"
 #include "common/json/reader/json_input.h"
+#include "common/process/text_file.h"
 #include "common/text/host_port.h"
 #include "common/zmq/name_lookup.h"
 
@@ -84,8 +85,14 @@ Status read_member(Endpoint& endpoint, const std::string& name, const JsonValue&
   return Status::ok();
 }
 
-Status read_file(Endpoint& endpoint, const std::string& text) {
-  const Result<JsonValue> json = parse_json(text);
+Status read_file(Endpoint& endpoint, const std::string& bytes) {
+  if (bytes.size() > kMaxFileBytes) {
+    return invalid_setting(endpoint.source,
+                           fmt::format("has too many bytes; the limit is {}", kMaxFileBytes));
+  }
+  const Result<std::string_view> text = utf8_text(bytes);
+  if (!text) return invalid_setting(endpoint.source, text.status().message());
+  const Result<JsonValue> json = parse_json(*text);
   if (!json) return invalid_setting(endpoint.source, json.status().message());
   if (!json->is_object()) return invalid_setting(endpoint.source, "expected a JSON object");
   for (const auto& [name, value] : json->items()) {
@@ -137,7 +144,7 @@ EndpointLookup system_lookup() {
               return Status(Code::kIoError,
                             fmt::format("cannot read {}: {}", path, std::strerror(errno)));
             }
-            std::string text(kMaxFileBytes, '\0');
+            std::string text(kMaxFileBytes + 1, '\0');  // one more reveals a larger file
             text.resize(std::fread(text.data(), 1, text.size(), file.get()));
             return std::optional<std::string>(std::move(text));
           }};

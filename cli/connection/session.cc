@@ -15,7 +15,7 @@
 #include "cli/terminal/input_file.h"
 #include "cli/terminal/table_output.h"
 #include "common/crypto/password.h"
-#include "common/process/regular_file.h"
+#include "common/process/text_file.h"
 
 namespace segue::cli {
 
@@ -34,6 +34,19 @@ Result<std::string> checked_password(const std::string& source, std::string line
   if (valid || is_token(line)) return line;
   return Status(Code::kInvalidConfig,
                 fmt::format("{}: invalid password: the first line {}", source, valid.message()));
+}
+
+// Returns the first line of a pipe. Does not wait for its end, because the writer may keep it open.
+Result<std::string> read_first_line(InputFile& input) {
+  std::string bytes;
+  for (std::string block;
+       bytes.find('\n') == std::string::npos && bytes.size() <= kMaxTokenBytes;) {
+    SEGUE_RETURN_IF_ERROR(input.read(block));
+    if (block.empty()) break;
+    bytes += block;
+  }
+  SEGUE_ASSIGN_OR_RETURN(line, utf8_text(first_line(bytes)));
+  return std::string(line);
 }
 
 int exit_code_of(client::ErrorCode code) {
@@ -160,13 +173,11 @@ Result<std::string> read_password(Console& console, const std::string& path) {
     return checked_password("terminal input", typed == nullptr ? "" : typed);
   }
   SEGUE_ASSIGN_OR_RETURN(input, InputFile::open(console, path, "the password"));
-  std::string text;
-  for (std::string block; text.find('\n') == std::string::npos && text.size() <= kMaxTokenBytes;) {
-    SEGUE_RETURN_IF_ERROR(input.read(block));
-    if (block.empty()) break;
-    text += block;
-  }
-  return checked_password(path, text.substr(0, text.find_first_of("\r\n")));
+  Result<std::string> line =
+      path != "-" && input.total_bytes() > 0 ? read_secret_file(path) : read_first_line(input);
+  if (line) return checked_password(path, *std::move(line));
+  if (line.status().code() == Code::kIoError) return line;
+  return Status(line.status().code(), fmt::format("{}: {}", path, line.status().message()));
 }
 
 std::string SessionOptions::home() const {
@@ -208,8 +219,8 @@ std::optional<Endpoint> SessionOptions::address(Console& console, client::Connec
   if (is_token(to.password) && !password_file.empty() && password_file != "-") {
     // Another program can renew the token in the file while this command runs.
     to.token = [path = password_file, first = to.password] {
-      const Result<std::string> text = read_regular_file(path, 2 * kMaxTokenBytes);
-      return text ? text->substr(0, text->find_first_of("\r\n")) : first;
+      const Result<std::string> token = read_secret_file(path);
+      return token ? *token : first;
     };
   }
   return *std::move(endpoint);

@@ -15,7 +15,7 @@
 #include "cli/local_cluster/listen_check.h"
 #include "common/json/writer/json_output.h"
 #include "common/monitoring/cluster_health.h"
-#include "common/process/regular_file.h"
+#include "common/process/text_file.h"
 #include "common/text/number_format.h"
 #include "common/zmq/key_file.h"
 
@@ -171,7 +171,7 @@ Status create_cluster_key(const std::string& data_dir) {
 Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
                                                    std::uint32_t nodes) {
   const std::string path = data_dir + "/cluster.yaml";
-  const Result<std::string> text = read_regular_file(path, kMaxConfigBytes);
+  const Result<std::string> text = read_text_file(path, kMaxConfigBytes);
   if (!text || !text->starts_with(kGeneratedHeader)) {
     return Status(Code::kPreconditionFailed,
                   data_dir +
@@ -198,7 +198,7 @@ Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
 
 std::optional<std::uint32_t> configured_replicas(const std::string& data_dir) {
   const std::string path = data_dir + "/cluster.yaml";
-  const Result<std::string> text = read_regular_file(path, kMaxConfigBytes);
+  const Result<std::string> text = read_text_file(path, kMaxConfigBytes);
   if (!text || !text->starts_with(kGeneratedHeader)) return restored_replicas(data_dir);
   const auto config = parse_cluster_config(*text, path, process_environment());
   if (!config || !config->replication.enabled()) return restored_replicas(data_dir);

@@ -26,6 +26,7 @@
 #include "common/config/yaml_text.h"
 #include "common/crypto/password.h"
 #include "common/json/writer/json_output.h"
+#include "common/process/text_file.h"
 #include "common/text/ip_address.h"
 #include "common/zmq/key_file.h"
 
@@ -271,8 +272,9 @@ class ClusterDirectory {
 
   /// Saves the administrator's login, and what else `segue` needs to connect.
   Status save_login() {
-    if (const Result<std::string> earlier = read_setup_file(path(kLoginFile))) {
-      const Result<JsonValue> json = parse_json(*earlier);
+    if (may_exist(path(kLoginFile))) {
+      SEGUE_ASSIGN_OR_RETURN(earlier, read_setup_file(path(kLoginFile)));
+      const Result<JsonValue> json = parse_json(earlier);
       if (const JsonValue* user = json ? find_member(*json, "user") : nullptr;
           user && as_string(*user))
         user_ = *as_string(*user);
@@ -280,7 +282,7 @@ class ClusterDirectory {
     user_ = options_.user.value_or(user_);
     if (options_.password) SEGUE_RETURN_IF_ERROR(save(kPasswordFile, *options_.password + "\n"));
     SEGUE_ASSIGN_OR_RETURN(password, read_setup_file(path(kPasswordFile)));
-    password_ = password.substr(0, password.find_first_of("\r\n"));
+    password_ = first_line(password);
     if (const Status valid = check_password(password_); !valid)
       return init_error(fmt::format("{}: the password {}", path(kPasswordFile), valid.message()));
     // Each new hash has another salt, which would change all bundles.

@@ -257,7 +257,11 @@ class Doctor {
     for (const std::string& path :
          std::set{config_.tls.certificate_file, config_.replication.etcd.certificate_file}) {
       const Result<std::string> pem = read_setup_file(path);
-      if (!pem) continue;
+      if (!pem) {
+        // check_readable() has reported a file that cannot be opened.
+        if (::access(path.c_str(), R_OK) == 0) problem("files", pem.status().message());
+        continue;
+      }
       const Validity validity = certificate_validity(*pem);
       if (validity.expires_ms == 0)
         problem("files", path + " contains no certificate",

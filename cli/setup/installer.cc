@@ -18,6 +18,7 @@
 #include "cli/terminal/exit_codes.h"
 #include "client/operator_calls.h"
 #include "common/base/utf8.h"
+#include "common/process/regular_file.h"
 #include "segue/client.h"
 
 namespace segue::cli {
@@ -78,7 +79,8 @@ class Installer {
       warnings_.emplace_back(
           "this bundle is older than the installed one, and will undo its changes.");
     for (const auto& [name, content] : bundle_.files) {
-      const Result<std::string> old = read_setup_file(installed_path(name));
+      // Compare bytes, so that an edit is also kept if it changed the encoding.
+      const Result<std::string> old = read_regular_file(installed_path(name), kMaxSetupFileBytes);
       if (!old || *old == content || (last && *old == last->file(name))) continue;
       edited_.push_back(name);
       if (!last) continue;
@@ -211,7 +213,7 @@ class Installer {
     for (const std::string& name : edited_) SEGUE_RETURN_IF_ERROR(set_aside(installed_path(name)));
     for (const auto& [name, content] : bundle_.files) {
       const std::string path = installed_path(name);
-      const Result<std::string> old = read_setup_file(path);
+      const Result<std::string> old = read_regular_file(path, kMaxSetupFileBytes);
       // An unchanged file is written too, which restores its owner and mode.
       SEGUE_RETURN_IF_ERROR(replace_file(path, content, mode_of(name), user_.gid));
       if (old && *old != content) console_.write(fmt::format("Updated {}.\n", path));

@@ -10,12 +10,12 @@
 #include <cstring>
 #include <filesystem>
 
-#include "common/process/regular_file.h"
+#include "common/process/text_file.h"
 
 namespace segue::cli {
 
 Result<std::string> read_setup_file(const std::string& path) {
-  Result<std::string> content = read_regular_file(path, 64 << 20);
+  Result<std::string> content = read_text_file(path, kMaxSetupFileBytes);
   if (content) return content;
   return Status(Code::kIoError,
                 fmt::format("cannot read {}: {}", path, content.status().message()));

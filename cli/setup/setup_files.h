@@ -10,7 +10,9 @@
 
 namespace segue::cli {
 
-/// Reads a file of up to 64 MiB. The message of an error names the file.
+inline constexpr std::size_t kMaxSetupFileBytes = std::size_t{64} << 20;
+
+/// Reads a text file of up to kMaxSetupFileBytes. The message of an error names the file.
 Result<std::string> read_setup_file(const std::string& path);
 
 /// Returns true if `path` exists, or if that cannot be determined.

@@ -17,6 +17,7 @@
 #include "common/base/utf8.h"
 #include "common/certificates/system_authorities.h"
 #include "common/names/rabbitmq_names.h"
+#include "common/process/text_file.h"
 
 namespace segue::cli {
 
@@ -53,18 +54,31 @@ void trust_system_authorities(SSL_CTX* context) {
   if (const char* file = system_authorities_file()) SSL_CTX_load_verify_file(context, file);
 }
 
+/// Returns the error for PEM files that OpenSSL has refused, with the cause if one is not text.
+Status pem_error(std::string message, std::initializer_list<std::string> paths) {
+  constexpr std::size_t kMaxPemBytes = 4 << 20;
+  for (const std::string& path : paths) {
+    const Result<std::string> text = read_text_file(path, kMaxPemBytes);
+    if (text) continue;
+    message += fmt::format("; {}: {}", path, text.status().message());
+    break;
+  }
+  return Status(Code::kAccessRefused, std::move(message));
+}
+
 Status configure_tls(amqp_socket_t* socket, const BrokerUrl& url) {
   auto* const context = static_cast<SSL_CTX*>(amqp_ssl_socket_get_context(socket));
   if (url.ca_file.empty()) {
     trust_system_authorities(context);
   } else if (amqp_ssl_socket_set_cacert(socket, url.ca_file.c_str()) != AMQP_STATUS_OK) {
-    return Status(Code::kAccessRefused, "cannot load the PEM certificates in " + url.ca_file);
+    return pem_error("cannot load the PEM certificates in " + url.ca_file, {url.ca_file});
   }
   if (!url.certificate_file.empty() &&
       amqp_ssl_socket_set_key(socket, url.certificate_file.c_str(), url.key_file.c_str()) !=
           AMQP_STATUS_OK) {
-    return Status(Code::kAccessRefused,
-                  fmt::format("cannot load the certificate {} and its key", url.certificate_file));
+    return pem_error(
+        fmt::format("cannot load the certificate {} and its key", url.certificate_file),
+        {url.certificate_file, url.key_file});
   }
   // OpenSSL verifies the host together with the chain. The library's own check knows no IP
   // addresses.

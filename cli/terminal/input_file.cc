@@ -21,7 +21,9 @@ InputFile::InputFile(Console& console, int fd, bool owned, std::string name)
     : console_(&console), fd_(fd), owned_(owned), name_(std::move(name)) {
   struct stat status{};
   if (::fstat(fd, &status) == 0 && S_ISREG(status.st_mode)) {
-    total_bytes_ = static_cast<std::size_t>(status.st_size);
+    // An earlier command may have read a part of standard input.
+    const off_t rest = status.st_size - ::lseek(fd, 0, SEEK_CUR);
+    if (rest > 0) total_bytes_ = static_cast<std::size_t>(rest);
   }
 }
 

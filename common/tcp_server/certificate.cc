@@ -6,6 +6,7 @@
 #include <sstream>
 
 #include "common/process/regular_file.h"
+#include "common/process/text_file.h"
 
 namespace segue::tcp {
 namespace {
@@ -17,6 +18,12 @@ constexpr const char* kKeyExchangeGroups = "X25519:P-256:P-384:P-521";
 
 Status invalid(const std::string& where, std::string_view problem) {
   return {Code::kInvalidConfig, fmt::format("{}: {}", where, problem)};
+}
+
+Result<std::string> read_pem(const std::string& path) {
+  Result<std::string> text = read_text_file(path, kMaxPemBytes);
+  if (!text) return invalid(path, "cannot read the PEM file: " + text.status().message());
+  return text;
 }
 
 Status set_ciphers(SSL_CTX* context, const std::vector<std::string>& lists) {
@@ -63,28 +70,25 @@ Result<Certificate> load_certificate(const TlsConfig& config) {
   const std::string& certificate_file = config.certificate_file;
   const std::string& key_file = config.key_file;
   const std::string& client_ca_file = config.client_ca_file;
-  const Result<std::string> chain = read_regular_file(certificate_file, kMaxPemBytes);
-  if (!chain) return invalid(certificate_file, chain.status().message());
-  const Result<std::string> key = read_regular_file(key_file, kMaxPemBytes);
-  if (!key) return invalid(key_file, key.status().message());
+  SEGUE_ASSIGN_OR_RETURN(chain, read_pem(certificate_file));
+  SEGUE_ASSIGN_OR_RETURN(key, read_pem(key_file));
   const auto context = std::make_shared<asio::ssl::context>(asio::ssl::context::tls_server);
   const Certificate certificate{
-      {context, context->native_handle()}, !client_ca_file.empty(), certificate_validity(*chain)};
+      {context, context->native_handle()}, !client_ca_file.empty(), certificate_validity(chain)};
   set_protocol_options(context->native_handle());
   SEGUE_RETURN_IF_ERROR(set_ciphers(context->native_handle(), config.ciphers));
   // Without a callback, OpenSSL would ask for an encrypted key's passphrase on the terminal.
   context->set_password_callback([](std::size_t, auto) { return std::string(); });
   boost::system::error_code error;
-  context->use_certificate_chain(asio::buffer(*chain), error);
+  context->use_certificate_chain(asio::buffer(chain), error);
   if (error) return invalid(certificate_file, "not a PEM certificate chain: " + error.message());
-  context->use_private_key(asio::buffer(*key), asio::ssl::context::pem, error);
+  context->use_private_key(asio::buffer(key), asio::ssl::context::pem, error);
   if (error || SSL_CTX_check_private_key(context->native_handle()) != 1) {
     return invalid(key_file, "not the unencrypted PEM private key of " + certificate_file);
   }
   if (client_ca_file.empty()) return certificate;
-  const Result<std::string> authorities = read_regular_file(client_ca_file, kMaxPemBytes);
-  if (!authorities) return invalid(client_ca_file, authorities.status().message());
-  context->add_certificate_authority(asio::buffer(*authorities), error);
+  SEGUE_ASSIGN_OR_RETURN(authorities, read_pem(client_ca_file));
+  context->add_certificate_authority(asio::buffer(authorities), error);
   if (error) return invalid(client_ca_file, "not a list of PEM certificates: " + error.message());
   return certificate;
 }

@@ -11,7 +11,7 @@
 #include <system_error>
 #include <utility>
 
-#include "common/process/regular_file.h"
+#include "common/process/text_file.h"
 #include "common/zmq/curve_keys.h"
 
 namespace segue {
@@ -29,7 +29,7 @@ Status wrong_key_file(const std::string& where, std::string_view problem) {
 
 Result<std::vector<std::string>> read_labelled_keys(const std::string& path,
                                                     std::string_view kind) {
-  const Result<std::string> text = read_regular_file(path, kMaxKeyFileBytes);
+  const Result<std::string> text = read_text_file(path, kMaxKeyFileBytes);
   if (!text) {
     return Status(text.status().code(),
                   fmt::format("cannot read the key file '{}': {}", path, text.status().message()));

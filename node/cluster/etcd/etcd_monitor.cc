@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "common/http_client/http_client.h"
-#include "common/process/regular_file.h"
+#include "common/process/text_file.h"
 #include "node/cluster/etcd/etcd_thread.h"
 
 namespace segue::node {
@@ -45,7 +45,7 @@ void EtcdMonitor::run(const std::stop_token& stop) {
   std::map<std::string, TimePoint> failing_since;  // by URL
   while (!stop.stop_requested()) {
     StoreHealth health;
-    if (const auto pem = read_regular_file(config_.certificate_file, kMaxConfigBytes))
+    if (const auto pem = read_text_file(config_.certificate_file, kMaxConfigBytes))
       health.certificate = certificate_validity(*pem);
     for (const auto& [url, since] : failing_since) {
       if (clock.now() - since >= kMemberGracePeriod) health.unhealthy_members.push_back(url);

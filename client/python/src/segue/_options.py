@@ -3,12 +3,12 @@
 import enum
 import inspect
 import os
-import re
 from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from typing import ParamSpec, TypeVar
 
 from ._errors import Error
+from ._text_file import read_lines
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -102,11 +102,10 @@ class Options:
         """Returns the first line of `password_file`, if that is set. Raises OSError or ValueError."""
         if not self.password_file:
             return None
-        with open(self.password_file, encoding="utf-8-sig", errors="surrogateescape") as file:
-            password = file.readline(64 << 10).removesuffix("\n")
-        if not password or re.search("[\0\udc80-\udcff]", password):
-            raise ValueError(f"{self.password_file} must start with a password in UTF-8")
-        return password
+        lines = read_lines(self.password_file)
+        if not lines or not lines[0]:
+            raise ValueError(f"{self.password_file} must start with a password")
+        return lines[0]
 
     @property
     def endpoints(self) -> list[str]:

@@ -9,12 +9,12 @@ import socket as sockets
 import struct
 import sys
 from collections import Counter
-from pathlib import Path
 
 import zmq
 from zmq.utils.monitor import recv_monitor_message
 
 from ._options import Options
+from ._text_file import read_lines
 
 _HANDSHAKE_FAILED = "the handshake failed; a key may be wrong, only one side encrypts, or the port is for TLS or MQTT"
 _OTHER_PROTOCOL = "this port is for AMQP or another protocol; use the router's ZeroMQ port, which is 5680 by default"
@@ -46,7 +46,7 @@ def resolve(endpoint: str) -> list[str]:
 
 
 def _read_keys(path: str | os.PathLike[str], kind: str) -> list[bytes]:
-    lines = [line.split() for line in Path(path).read_bytes().splitlines()]
+    lines = [line.encode().split() for line in read_lines(path)]
     keys = [words[1] for words in lines if len(words) >= 2 and words[0] == kind.encode()]
     if not keys or any(len(key) != 40 for key in keys):
         raise ValueError(
