@@ -2,12 +2,12 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <utility>
 
 #include "client/wire/convert.h"
 #include "common/json/reader/field_json.h"
 #include "common/messages/message_ids.h"
+#include "common/text/parse_integer.h"
 
 namespace segue::cli {
 
@@ -23,9 +23,9 @@ client::Value typed(std::string_view text) {
   if (text.size() >= 2 && text.front() == '"' && text.back() == '"') {
     return client::Value(std::string(text.substr(1, text.size() - 2)));
   }
-  std::int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error == std::errc() && end == text.data() + text.size()) return client::Value(number);
+  // An id such as 007 would lose its zeros as a number.
+  const auto number = parse_integer<std::int64_t>(text);
+  if (number && std::to_string(*number) == text) return client::Value(*number);
   return client::Value(std::string(text));
 }
 

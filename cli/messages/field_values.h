@@ -17,8 +17,8 @@ std::string table_json(const client::Table& table);
 /// Converts JSON to header and argument values. An error names the invalid member.
 Result<client::Table> table_of(const JsonValue& json);
 
-/// Parses `name=value` and adds it to `table`. Integers, true and false keep their type. Any other
-/// value, or one in double quotes, is a string.
+/// Parses `name=value` and adds it to `table`. true and false are booleans, and an integer is a
+/// number if it prints as the same text. Any other value, or one in double quotes, is a string.
 Status add_assignment(client::Table& table, std::string_view text);
 /// Parses `name=value` like add_assignment() and adds it to `headers`. The value of
 /// x-deduplication-id is always stored as a string, even if it looks like a number.

@@ -132,6 +132,20 @@ TEST(Ndjson, NamesInvalidMember) {
   }
 }
 
+TEST(Assignment, MakesANumberOnlyIfItPrintsAsTheSameText) {
+  const auto value_of = [](const std::string& text) {
+    client::Table table;
+    EXPECT_TRUE(add_assignment(table, "v=" + text));
+    return table["v"];
+  };
+  for (const char* text : {"007", "00", "-0", "-07", "1e3", "1.10", "+5", "12345678901234567890"}) {
+    EXPECT_EQ(value_of(text), client::Value(text));
+  }
+  for (const std::int64_t number : {INT64_MIN, std::int64_t{-7}, std::int64_t{0}, INT64_MAX}) {
+    EXPECT_EQ(value_of(std::to_string(number)), client::Value(number));
+  }
+}
+
 TEST(Assignment, TypesValues) {
   client::Table table;
   ASSERT_TRUE(add_assignment(table, "n=12"));
