@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/catalog/replica_sets.h"
+#include "common/text/shell_words.h"
 #include "node/catalog/first_start.h"
 #include "node/cluster/etcd/etcd_client.h"
 #include "storage/catalog/catalog_db.h"
@@ -78,7 +79,7 @@ class StandaloneStartup final : public StartupPolicy {
     return false;
   }
   std::string damage_advice(const NodeConfig& node) const override {
-    return "segue check " + node.data_dir + std::string(kDamageAdvice);
+    return "segue check " + shell_path(node.data_dir) + std::string(kDamageAdvice);
   }
 
  private:

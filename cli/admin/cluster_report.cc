@@ -18,6 +18,7 @@
 #include "common/json/writer/json_output.h"
 #include "common/monitoring/cluster_health.h"
 #include "common/proto_helpers/throttle.h"
+#include "common/text/shell_words.h"
 
 namespace segue::cli {
 
@@ -375,8 +376,8 @@ std::string wait_cause(const v1::ClusterStatusOk& cluster, const v1::BlockedSess
   if (std::ranges::any_of(cluster.shards(), has_replicas)) return down;
   return fmt::format(
       "{} Start it. If its data is gone for good, first run `segue-node --config cluster.yaml "
-      "--id {} --accept-data-loss` on its machine or the replacement.",
-      down, printable(awaited->id()));
+      "{} --accept-data-loss` on its machine or the replacement.",
+      down, shell_option("--id", awaited->id()));
 }
 
 /// Returns a line for each cause that keeps publishes waiting in the routers.

@@ -9,6 +9,7 @@
 #include "common/json/objects/cluster_json.h"
 #include "common/json/writer/json_output.h"
 #include "common/text/enum_text.h"
+#include "common/text/shell_words.h"
 #include "common/text/time_text.h"
 
 namespace segue::cli {
@@ -89,7 +90,7 @@ std::string scrub_text(const std::vector<v1::GarbageDescription>& nodes) {
 std::string state_text(const QueueGarbage& queue, bool node_paused) {
   if (queue.paused) {
     return fmt::format("garbage collection is paused; run `segue gc resume {}`",
-                       printable(queue.name));
+                       shell_operand(queue.name));
   }
   if (node_paused) return "garbage collection is paused on its node; run `segue gc resume`";
   if (queue.running) return "a manual collection is running";
@@ -110,8 +111,8 @@ std::string segments_text(const std::string& queue, const v1::ListSegmentsOk& fi
                        counted(sum.messages, "message"));
   }
   if (files.paused()) {
-    out +=
-        fmt::format("Garbage collection is paused; run `segue gc resume {}`.\n", printable(queue));
+    out += fmt::format("Garbage collection is paused; run `segue gc resume {}`.\n",
+                       shell_operand(queue));
   }
   if (files.running()) out += "A manual collection is running.\n";
   if (files.segments().empty()) return out;

@@ -23,9 +23,9 @@ class CompletionCommand final : public Command {
   }
   int run(Console& console) override {
     const auto& table = command_table();
-    console.write(shell_ == "bash"  ? bash_completion(table)
-                  : shell_ == "zsh" ? zsh_completion(table)
-                                    : fish_completion(table));
+    console.write_bytes(shell_ == "bash"  ? bash_completion(table)
+                        : shell_ == "zsh" ? zsh_completion(table)
+                                          : fish_completion(table));
     return kExitOk;
   }
 

@@ -196,7 +196,7 @@ class ConsumeCommand final : public SessionCommand {
 
   bool write(Console& console, const client::Deliveries& batch) {
     for (const client::Delivery delivery : batch) {
-      if (!console.write(output_.text(queue_, delivery))) return false;
+      if (!output_.write(console, queue_, delivery)) return false;
     }
     return console.flush();
   }

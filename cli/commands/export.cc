@@ -64,7 +64,7 @@ class ExportCommand final : public SessionCommand {
     ConnectionSession session(console, connection);
     const Result<v1::QueueDescription> queue = check_source(session);
     if (!queue) return failed(console, session.error_of(queue.status()));
-    if (!console.write(
+    if (!console.write_bytes(
             writer_.header({queue_, SystemClock().wall_ms(), SystemRandom().next_u64()})))
       return output_failed(console);
     QueueRemover remover(session, queue_, /*is_dry_run=*/false);
@@ -75,7 +75,7 @@ class ExportCommand final : public SessionCommand {
     // With --remove the exported messages no longer exist in the queue, so write the end marker
     // even after an interrupt to leave a valid export file.
     if (is_complete || remove_) {
-      if (!console.write(writer_.end(skipped_.corrupt)) || !console.sync())
+      if (!console.write_bytes(writer_.end(skipped_.corrupt)) || !console.sync())
         return output_failed(console);
       print_summary(console, remover.counts());
     }
@@ -165,7 +165,7 @@ class ExportCommand final : public SessionCommand {
     }
     if (builder.empty()) return true;
     if (matches.start.is_in_delayed) delayed_ += matches.messages.size();
-    return console.write(writer_.block(builder.take())) && (!remove_ || console.sync());
+    return console.write_bytes(writer_.block(builder.take())) && (!remove_ || console.sync());
   }
 
   void print_summary(Console& console, const QueueRemover::Counts& removed) const {

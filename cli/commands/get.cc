@@ -51,7 +51,7 @@ class GetCommand final : public SessionCommand {
       return kExitNothing;
     }
     const client::Delivery& delivery = **got;
-    console.write(output_.text(queue_, delivery));
+    output_.write(console, queue_, delivery);
     if (!console.flush()) return output_failed(console);
     if (no_ack_) return kExitOk;
     if (requeue_) {

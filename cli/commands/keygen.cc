@@ -8,6 +8,7 @@
 #include "cli/setup/certificates.h"
 #include "cli/setup/setup_files.h"
 #include "cli/terminal/exit_codes.h"
+#include "common/base/utf8.h"
 #include "common/zmq/key_file.h"
 
 namespace segue::cli {
@@ -35,8 +36,9 @@ class KeygenCommand final : public Command {
     const bool is_key = etcd_hosts_.empty();
     if (const Status created = is_key ? create_key_files(path_) : create_certificate(); !created)
       return fail(console, created.message(), kExitInputOutput);
-    console.write(is_key ? fmt::format("secret key: {0}\npublic key: {0}.pub\n", path_)
-                         : fmt::format("certificate: {0}/tls.crt\nkey: {0}/tls.key\n", path_));
+    console.write(
+        is_key ? fmt::format("secret key: {0}\npublic key: {0}.pub\n", printable(path_))
+               : fmt::format("certificate: {0}/tls.crt\nkey: {0}/tls.key\n", printable(path_)));
     return kExitOk;
   }
 

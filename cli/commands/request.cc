@@ -69,7 +69,7 @@ class RequestCommand final : public SessionCommand {
     }
     const auto delivery = reply.get();
     if (!delivery) return report(console, what, delivery.error());
-    console.write(output_.text(queue_, *delivery));
+    output_.write(console, queue_, *delivery);
     return console.flush() ? static_cast<int>(kExitOk) : output_failed(console);
   }
 

@@ -6,6 +6,7 @@
 #include "cli/connection/session.h"
 #include "cli/terminal/exit_codes.h"
 #include "client/operator_calls.h"
+#include "common/base/utf8.h"
 #include "common/config/config_values.h"
 
 namespace segue::cli {
@@ -25,7 +26,7 @@ class RouterRemove final : public SessionCommand {
     change.set_remove_router(id_);
     const auto removed = client::change_cluster(connection.admin(), change);
     if (!removed) return report(console, "remove the router", removed.error());
-    console.write(fmt::format("removed router {} and its exclusive queues\n", id_));
+    console.write(fmt::format("removed router {} and its exclusive queues\n", printable(id_)));
     return kExitOk;
   }
 

@@ -11,6 +11,7 @@
 #include "cli/connection/session.h"
 #include "cli/terminal/exit_codes.h"
 #include "client/operator_calls.h"
+#include "common/text/printable_lines.h"
 
 namespace segue::cli {
 
@@ -67,9 +68,10 @@ class TopCommand final : public SessionCommand {
         if (count_ || (code != kExitUnavailable && code != kExitTimeout)) return code;
       } else if (json_) {
         console.write(top_json(*snapshot));
+      } else if (live) {
+        console.write_bytes(redrawn(printable_lines(top_text(*snapshot)), console.rows()));
       } else {
-        console.write(live ? redrawn(top_text(*snapshot), console.rows())
-                           : (shown > 1 ? "\n" : "") + top_text(*snapshot));
+        console.write((shown > 1 ? "\n" : "") + top_text(*snapshot));
       }
       if (!console.flush()) return output_failed(console);
       if (shown == count_) return kExitOk;

@@ -30,6 +30,7 @@
 #include "common/config/config_values.h"
 #include "common/config/listeners.h"
 #include "common/definitions/definitions.h"
+#include "common/text/shell_words.h"
 #include "common/zmq/key_file.h"
 #include "segue/client.h"
 
@@ -545,11 +546,12 @@ class UpCommand final : public Command {
       return;
     }
     out += "\n\nTry:\n";
-    if (router != kDefaultRouter) out += fmt::format("  export SEGUE_ROUTER={}\n", router);
+    if (router != kDefaultRouter)
+      out += fmt::format("  export SEGUE_ROUTER={}\n", shell_word(router));
     if (const std::string& key = config.security.router_key_file; !key.empty()) {
-      out += fmt::format("  export SEGUE_ROUTER_KEY_FILE={}.pub\n", key);
+      out += fmt::format("  export SEGUE_ROUTER_KEY_FILE={}\n", shell_word(key + ".pub"));
     }
-    const std::string segue = own_directory() + "/segue";
+    const std::string segue = shell_word(own_directory() + "/segue");
     out += fmt::format("  {} queue declare hello\n", segue);
     out += fmt::format("  {} publish --queue hello --body 'Hello, world'\n", segue);
     out +=

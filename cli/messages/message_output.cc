@@ -22,16 +22,17 @@ void MessageOutput::declare(OptionTable& options, std::string raw_help, std::str
   options.exclusive("raw", "ndjson");
 }
 
-std::string MessageOutput::text(const std::string& queue, const client::Delivery& delivery) const {
+bool MessageOutput::write(Console& console, const std::string& queue,
+                          const client::Delivery& delivery) const {
   if (ndjson_) {
-    return message_line(queue,
-                        {delivery.exchange(), delivery.routing_key(), delivery.body(),
-                         delivery.redelivered(), delivery.delivery_count(), delivery.offset()},
-                        delivery.properties());
+    return console.write(
+        message_line(queue,
+                     {delivery.exchange(), delivery.routing_key(), delivery.body(),
+                      delivery.redelivered(), delivery.delivery_count(), delivery.offset()},
+                     delivery.properties()));
   }
-  std::string body(delivery.body());
-  if (!raw_ && !has_no_newline(delivery.properties())) body += '\n';
-  return body;
+  if (!console.write_bytes(delivery.body())) return false;
+  return raw_ || has_no_newline(delivery.properties()) || console.write_bytes("\n");
 }
 
 }  // namespace segue::cli

@@ -31,6 +31,7 @@
 #include "common/monitoring/cluster_health.h"
 #include "common/process/cgroup.h"
 #include "common/text/number_format.h"
+#include "common/text/shell_words.h"
 #include "common/zmq/cluster_protocol.h"
 #include "common/zmq/node_probe.h"
 
@@ -159,7 +160,7 @@ class Doctor {
         error == ENOENT
             ? "copy the file to this machine, or run `sudo segue cluster install` again"
             : fmt::format("run `sudo chgrp {} {}` and `sudo chmod 640 {}`, and check its directory",
-                          group_name(), path, path));
+                          shell_word(group_name()), shell_path(path), shell_path(path)));
     return false;
   }
 
@@ -252,7 +253,8 @@ class Doctor {
     for (const std::string& path : needed) check_readable(path);
     for (const std::string& path : std::set(secrets.begin(), secrets.end())) {
       if (struct stat file{}; ::stat(path.c_str(), &file) == 0 && (file.st_mode & S_IROTH) != 0)
-        problem("files", "every user can read " + path, "run `sudo chmod o-r " + path + "`");
+        problem("files", "every user can read " + path,
+                "run `sudo chmod o-r " + shell_path(path) + "`");
     }
     for (const std::string& path :
          std::set{config_.tls.certificate_file, config_.replication.etcd.certificate_file}) {
@@ -413,9 +415,9 @@ class Doctor {
     }
     for (const auto& [id, state] : states) {
       if (state.routers().empty() && !routers.empty()) {
-        problem(
-            "peers", fmt::format("no router uses node {}", id),
-            fmt::format("if it is new, add it with `sudo segue cluster apply {} --wait`", path_));
+        problem("peers", fmt::format("no router uses node {}", id),
+                fmt::format("if it is new, add it with `sudo segue cluster apply {} --wait`",
+                            shell_path(path_)));
       }
       const auto stopped = std::ranges::find_if(
           state.shards(), [](const auto& shard) { return !shard.problem().empty(); });

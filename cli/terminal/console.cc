@@ -9,6 +9,9 @@
 #include <cstdlib>
 #include <utility>
 
+#include "common/base/utf8.h"
+#include "common/text/printable_lines.h"
+
 namespace segue::cli {
 
 namespace {
@@ -51,7 +54,11 @@ Console::~Console() {
   flush();
 }
 
-bool Console::write(std::string_view bytes) {
+bool Console::write(std::string_view text) {
+  return output_is_terminal_ ? write_bytes(printable_lines(text)) : write_bytes(text);
+}
+
+bool Console::write_bytes(std::string_view bytes) {
   if (output_errno_ != 0) return false;
   if (buffer_.size() + bytes.size() >= kBufferBytes) {
     if (!flush()) return false;
@@ -86,16 +93,14 @@ bool Console::sync() {
 void Console::note(std::string_view line) {
   const std::lock_guard lock(error_mutex_);
   wipe_progress();
-  std::string text(line);
-  text += '\n';
-  (void)write_all(streams_.error, text);
+  (void)write_all(streams_.error, printable_lines(line) + '\n');
 }
 
 void Console::progress(std::string_view line) {
   if (!error_is_terminal_) return;
   const std::lock_guard lock(error_mutex_);
   std::string text = "\r\x1b[K";
-  text += line;
+  text += printable(line);
   (void)write_all(streams_.error, text);
   progress_shown_ = true;
 }

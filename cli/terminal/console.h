@@ -29,8 +29,11 @@ class Console {
   Console(const Console&) = delete;
   Console& operator=(const Console&) = delete;
 
-  /// Writes to standard output through a buffer. Returns false once any write has failed.
-  bool write(std::string_view bytes);
+  /// Writes text to standard output through a buffer. On a terminal, escapes every unprintable
+  /// character except the newline. Returns false once any write has failed.
+  bool write(std::string_view text);
+  /// Like write(), but never escapes. It is for message bodies, files and cursor movements.
+  bool write_bytes(std::string_view bytes);
   bool flush();
   /// Flushes the output and, if it is a file, syncs it to disk.
   bool sync();
@@ -39,7 +42,8 @@ class Console {
   /// Returns the errno of the failed write, or 0.
   int output_error() const { return output_errno_; }
 
-  /// Writes a line to standard error. The caller adds any "segue: " prefix. Thread-safe.
+  /// Writes a line to standard error, and escapes every unprintable character except the newline.
+  /// The caller adds any "segue: " prefix. Thread-safe.
   void note(std::string_view line);
   /// Replaces the progress line. Does nothing unless standard error is a terminal.
   void progress(std::string_view line);

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/base/utf8.h"
 #include "common/config/config_security.h"
 #include "common/config/config_values.h"
 #include "common/config/default_broker.h"
@@ -168,7 +169,7 @@ void print_check_result(std::string_view program, const ClusterConfig& config,
     print_program_error(program, "warning: " + warning);
   const std::string name =
       arguments.config.empty() ? "the default configuration" : arguments.config;
-  std::printf("%s is valid: %s\n", name.c_str(), config.summary().c_str());
+  std::printf("%s is valid: %s\n", printable(name).c_str(), config.summary().c_str());
 }
 
 LogLevel server_log_level(const ClusterConfig& config, const ServerArguments& arguments) {

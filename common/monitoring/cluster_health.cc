@@ -14,6 +14,7 @@
 #include "common/names/mqtt_topics.h"
 #include "common/proto_helpers/listing.h"
 #include "common/text/number_format.h"
+#include "common/text/shell_words.h"
 #include "common/text/time_text.h"
 
 namespace segue {
@@ -280,8 +281,9 @@ std::string set_aside_problem(const v1::NodeDescription& node) {
       "data, stop the other nodes and use `segue shard force-leader`. To accept the loss, {}. Read "
       "\"A copy is set aside\" in docs/how-to/respond-to-failures.md first",
       kept,
-      node.catalog_diverged() ? "start it with a new data directory"
-                              : fmt::format("run `segue shard discard-copies {}`", node.id()));
+      node.catalog_diverged()
+          ? "start it with a new data directory"
+          : fmt::format("run `segue shard discard-copies {}`", shell_operand(node.id())));
 }
 
 std::string resize_problem(const v1::NodeDescription& node) {

@@ -9,6 +9,7 @@
 #include "common/config/config_values.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
+#include "common/text/shell_words.h"
 
 namespace segue {
 namespace {
@@ -69,9 +70,9 @@ std::string remaining_duty(const CatalogState& state, const std::string& node) {
 Status remove_member(const CatalogState& state, MemberMap& members, const std::string& node) {
   if (!members.contains(node)) return check_is_member(members, node);
   if (const std::string duty = remaining_duty(state, node); !duty.empty()) {
-    return Status(
-        Code::kPreconditionFailed,
-        fmt::format("node {0} still {1}; run `segue node drain {0} --wait` first", node, duty));
+    return Status(Code::kPreconditionFailed,
+                  fmt::format("node {} still {}; run `segue node drain {}` first", node, duty,
+                              shell_operand(node, "--wait")));
   }
   members[node].set_state(v1::NodeMember::STATE_REMOVED);
   members[node].set_drained_automatically(false);

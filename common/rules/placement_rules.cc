@@ -15,6 +15,7 @@
 #include "common/rules/member_rules.h"
 #include "common/rules/move_planner.h"
 #include "common/text/number_format.h"
+#include "common/text/shell_words.h"
 
 namespace segue {
 namespace {
@@ -33,8 +34,8 @@ Status check_accepts_shards(const MemberMap& members, const std::string& node) {
   if (members.at(node).state() == v1::NodeMember::STATE_ACTIVE) return {};
   return Status(Code::kPreconditionFailed,
                 fmt::format("node {0} is draining and accepts no shards; choose another node, or "
-                            "run `segue node drain {0} --cancel`",
-                            node));
+                            "run `segue node drain {1}`",
+                            node, shell_operand(node, "--cancel")));
 }
 
 /// Returns true if `wanted` keeps the leader, or promotes the copy that the running move has made.

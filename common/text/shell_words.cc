@@ -31,8 +31,14 @@ std::string shell_option(std::string_view option, std::string_view value) {
   return fmt::format("{}{}{}", option, value.starts_with('-') ? '=' : ' ', shell_word(value));
 }
 
-std::string shell_operand(std::string_view text) {
-  return (text.starts_with('-') ? "-- " : "") + shell_word(text);
+std::string shell_operand(std::string_view text, std::string_view options) {
+  const char* gap = options.empty() ? "" : " ";
+  if (text.starts_with('-')) return fmt::format("{}{}-- {}", options, gap, shell_word(text));
+  return fmt::format("{}{}{}", shell_word(text), gap, options);
+}
+
+std::string shell_path(std::string_view path) {
+  return (path.starts_with('-') ? "./" : "") + shell_word(path);
 }
 
 }  // namespace segue

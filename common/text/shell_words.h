@@ -17,7 +17,12 @@ std::string shell_word(std::string_view text);
 std::string shell_option(std::string_view option, std::string_view value);
 
 /// Returns a positional argument: `jobs`, or `-- -jobs` for one that would otherwise look like an
-/// option. Requires that no option follows it in the command.
-std::string shell_operand(std::string_view text);
+/// option. Requires that it ends the command, so pass any `options` here: the result is then
+/// `jobs --wait` or `--wait -- -jobs`.
+std::string shell_operand(std::string_view text, std::string_view options = {});
+
+/// Returns a path as a positional argument: `data`, or `./-data` for one that would otherwise look
+/// like an option.
+std::string shell_path(std::string_view path);
 
 }  // namespace segue

@@ -1,10 +1,14 @@
 #include "node/tools/data_check_run.h"
 
+#include <unistd.h>
+
 #include <chrono>
 #include <cstdio>
 #include <string_view>
 
+#include "common/base/utf8.h"
 #include "common/process/program_error.h"
+#include "common/text/printable_lines.h"
 #include "node/base/exit_codes.h"
 #include "node/tools/data_check_text.h"
 #include "node/tools/log_record_decoder.h"
@@ -34,7 +38,7 @@ void add_backups(storage::FileSystem& files, DataCheckResult& result) {
 void ProgressLine::show(const std::string& text) {
   next_ = clock_.now() + kInterval;
   written_ = true;
-  std::fprintf(stderr, "\r\033[K%s ...", text.c_str());
+  std::fprintf(stderr, "\r\033[K%s ...", printable(text).c_str());
 }
 
 void ProgressLine::clear() {
@@ -47,7 +51,9 @@ int report_failure(const Status& status) {
   return exit_code_of_failure(status);
 }
 
-bool print_output(std::string_view text) {
+bool print_output(std::string_view output) {
+  const std::string text =
+      ::isatty(STDOUT_FILENO) == 1 ? printable_lines(output) : std::string(output);
   return std::fwrite(text.data(), 1, text.size(), stdout) == text.size() &&
          std::fflush(stdout) == 0;
 }
