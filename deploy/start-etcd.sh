@@ -15,7 +15,9 @@ export ETCD_TRUSTED_CA_FILE=ca.crt ETCD_CERT_FILE=tls.crt ETCD_KEY_FILE=tls.key
 export ETCD_LISTEN_PEER_URLS=https://0.0.0.0:2380 ETCD_PEER_CLIENT_CERT_AUTH=true
 export ETCD_PEER_TRUSTED_CA_FILE=ca.crt ETCD_PEER_CERT_FILE=tls.crt ETCD_PEER_KEY_FILE=tls.key
 # Members are not also checked by address, because a replaced container gets a new one before DNS shows it.
-export ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true
+# etcd 3.5 and earlier know only the first of these names, and 3.7 only the second. 3.6 accepts either, but not both.
+export ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION=true
+if etcd --version | grep -qF "etcd Version: 3.6."; then unset ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION; fi
 # At the default level, etcd logs a warning about the client's certificate for every request of a node.
 export ETCD_LOGGER=zap ETCD_LOG_LEVEL="${ETCD_LOG_LEVEL:-error}"
 peer_url=$(echo "$ETCD_INITIAL_CLUSTER" | tr , '\n' | sed -n "s/^$ETCD_NAME=//p")

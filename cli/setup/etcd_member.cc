@@ -274,7 +274,9 @@ ETCD_PEER_TRUSTED_CA_FILE={authority}
 ETCD_PEER_CERT_FILE={machine}
 ETCD_PEER_KEY_FILE={machine}
 # A machine with several addresses may connect from one that its certificate does not name.
+# etcd 3.5 and earlier know only the first of these names, and 3.7 only the second.
 ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION=true
+ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION=true
 # At the default level, etcd 3.4 logs a warning for every request of a node.
 ETCD_LOGGER=zap
 ETCD_LOG_LEVEL=error

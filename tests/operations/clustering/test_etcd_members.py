@@ -223,3 +223,18 @@ def test_a_member_that_is_down_for_a_minute_is_reported(members, make_cluster):
     assert not json.loads(cluster.segue("status", "--json", code=1))["healthy"]
     members.start("e3")
     eventually(lambda: alarms() == 0)
+
+
+@pytest.mark.parametrize("script", [image_script, service_script])
+@pytest.mark.parametrize("version, prefixes", [("3.5.16", ["ETCD_", "ETCD_EXPERIMENTAL_"]), ("3.6.5", ["ETCD_EXPERIMENTAL_"]),
+                                               ("3.7.0", ["ETCD_", "ETCD_EXPERIMENTAL_"])])
+def test_each_version_of_etcd_skips_the_check_of_peer_addresses(tmp_path, script, version, prefixes):
+    (tmp_path / "data/member/wal").mkdir(parents=True)
+    (tmp_path / "etcd").write_text(f"#!/bin/sh\necho 'etcd Version: {version}'\nenv\n")
+    (tmp_path / "etcd").chmod(0o755)
+    text = re.sub("/etc/segue/etcd|/var/lib/etcd|/usr/bin", str(tmp_path), script())
+    if script is service_script:
+        text = re.sub("(?m)^if etcd --version.*", "", text)  # etcd.env has no commands
+    variables = {"ETCD_NAME": "e1", "ETCD_INITIAL_CLUSTER": "", "PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    output = subprocess.check_output(["sh", "-c", text], env=variables, text=True, timeout=TIMEOUT)
+    assert sorted(re.findall(r"(\w+)PEER_SKIP_CLIENT_SAN_VERIFICATION=true", output)) == prefixes
