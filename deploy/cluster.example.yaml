@@ -447,6 +447,10 @@ oauth:
   # default tokens are not accepted.
   # Unit: text. Default: see above.
   # resource_server_id: segue
+  # The claim that must contain resource_server_id. For a provider that sends no aud, such as Amazon
+  # Cognito, name client_id or scope.
+  # Unit: text. Default: aud.
+  audience_claim: aud
   # URL of the identity provider, exactly as in its tokens' claim iss. Required for token logins.
   # Unit: text. Default: see above.
   # issuer: https://login.example.com/realms/main
@@ -461,8 +465,8 @@ oauth:
   # Defaults to the system's authorities.
   # Unit: path. Default: see above.
   # ca_file: provider-ca.crt
-  # The accepted signature algorithms, out of RS256, RS384, RS512, ES256, ES384 and ES512. Defaults
-  # to RS256 and ES256.
+  # The accepted signature algorithms, out of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384
+  # and ES512. Defaults to RS256 and ES256.
   # Unit: text. Default: see above.
   # algorithms: RS256
   # Only scopes with this prefix count, or all if it is 'none'. Defaults to resource_server_id

@@ -214,6 +214,7 @@ struct StompConfig {
 /// Settings of logins with OAuth 2 tokens. See docs/how-to/log-in-with-tokens.md.
 struct OauthConfig {
   std::string resource_server_id;
+  std::string audience_claim = "aud";
   std::string issuer;
   std::string jwks_uri;
   std::string keys_file;

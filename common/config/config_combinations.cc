@@ -198,11 +198,14 @@ void check_oauth(const ConfigReader& reader, const OauthConfig& oauth, ConfigPro
       report(key, "expected an https:// URL, found " + in_quotes(url));
   }
   for (const std::string& name : oauth.algorithms) {
-    const bool known = (name.starts_with("RS") || name.starts_with("ES")) && name.size() == 5 &&
-                       (name.ends_with("256") || name.ends_with("384") || name.ends_with("512"));
+    const bool known =
+        (name.starts_with("RS") || name.starts_with("PS") || name.starts_with("ES")) &&
+        name.size() == 5 &&
+        (name.ends_with("256") || name.ends_with("384") || name.ends_with("512"));
     if (!known)
       report("oauth.algorithms",
-             "expected RS256, RS384, RS512, ES256, ES384 or ES512, found " + in_quotes(name));
+             "expected RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or ES512, found " +
+                 in_quotes(name));
   }
   for (const std::string& alias : oauth.scope_aliases) {
     // Every scope has a colon, so this also finds an equals sign inside a scope.

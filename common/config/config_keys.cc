@@ -391,6 +391,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Turns on logins with OAuth 2 tokens that have this audience. Clients must then always log "
      "in. By default tokens are not accepted.",
      SEGUE_FIELD(oauth.resource_server_id)},
+    {"oauth.audience_claim", kText, false, "aud", kNone, kNone, "",
+     "The claim that must contain resource_server_id. For a provider that sends no aud, such as "
+     "Amazon Cognito, name client_id or scope.",
+     SEGUE_FIELD(oauth.audience_claim)},
     {"oauth.issuer", kText, false, "", kNone, kNone, "",
      "URL of the identity provider, exactly as in its tokens' claim iss. Required for token "
      "logins.",
@@ -407,8 +411,8 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "file. Defaults to the system's authorities.",
      SEGUE_FIELD(oauth.ca_file)},
     {"oauth.algorithms", kTexts, false, "", kNone, kNone, "",
-     "The accepted signature algorithms, out of RS256, RS384, RS512, ES256, ES384 and ES512. "
-     "Defaults to RS256 and ES256.",
+     "The accepted signature algorithms, out of RS256, RS384, RS512, PS256, PS384, PS512, ES256, "
+     "ES384 and ES512. Defaults to RS256 and ES256.",
      SEGUE_FIELD(oauth.algorithms)},
     {"oauth.scope_prefix", kText, false, "", kNone, kNone, "",
      "Only scopes with this prefix count, or all if it is 'none'. Defaults to resource_server_id "

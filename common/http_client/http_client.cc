@@ -36,6 +36,8 @@ CURLcode set_options(CURL* easy, const std::string& url, const HttpOptions& opti
   };
   set(CURLOPT_URL, url.c_str());
   set(CURLOPT_PROTOCOLS_STR, "http,https");
+  // Web application firewalls commonly block requests without this header.
+  set(CURLOPT_USERAGENT, "segue/" SEGUE_VERSION);
   set(CURLOPT_NOSIGNAL, 1L);
   set(CURLOPT_QUICK_EXIT, 1L);  // a timeout does not wait for a stuck DNS lookup
   set(CURLOPT_CONNECTTIMEOUT, 10L);

@@ -17,14 +17,20 @@ struct SigningKey {
 };
 using SigningKeys = std::vector<SigningKey>;
 
-/// Parses a PEM public key, or a JSON Web Key Set (RFC 7517). Skips the keys that are not for RSA
-/// signatures of at least 2,048 bits or for ECDSA. The result may be empty. Returns INVALID_CONFIG
-/// for any other text.
-Result<SigningKeys> parse_signing_keys(std::string_view text);
+/// The signing keys that a provider publishes.
+struct PublishedKeys {
+  SigningKeys usable;
+  std::vector<std::string> skipped = {};  // the id of each other signing key, and the reason
+};
+
+/// Parses a PEM public key, or a JSON Web Key Set (RFC 7517). A key is usable if it is for RSA
+/// signatures of at least 2,048 bits or for ECDSA. There may be none. Returns INVALID_CONFIG for
+/// any other text.
+Result<PublishedKeys> parse_signing_keys(std::string_view text);
 
 /// Reads the keys from oauth.keys_file or oauth.jwks_uri, or else from the URL in the issuer's
 /// discovery document (OpenID Connect Discovery 1.0). Blocks for up to 30 seconds, or until about a
 /// second after `stop`.
-Result<SigningKeys> load_signing_keys(const OauthConfig& config, const std::stop_token& stop);
+Result<PublishedKeys> load_signing_keys(const OauthConfig& config, const std::stop_token& stop);
 
 }  // namespace segue::router

@@ -2,12 +2,15 @@
 
 #include <fmt/format.h>
 #include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/rsa.h>
 #include <strings.h>
 
 #include <algorithm>
 #include <charconv>
 #include <jwt/algorithm.hpp>
 #include <map>
+#include <memory>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <sstream>
@@ -34,6 +37,32 @@ Status bad_token(std::string_view reason) {
 
 // ---- the signature
 
+/// Verifies an RSASSA-PSS signature (RFC 7518, section 3.5) with OpenSSL, because the JWT library
+/// lacks this algorithm.
+template <const EVP_MD* (*Digest)()>
+jwt::verify_result_t verify_pss(jwt::string_view pem, jwt::string_view signed_part,
+                                jwt::string_view signature) {
+  const auto bytes = [](const auto& text) {
+    return reinterpret_cast<const unsigned char*>(text.data());
+  };
+  const std::string decoded = base64url_decode({signature.data(), signature.size()}).value_or("");
+  const std::unique_ptr<BIO, decltype(&BIO_free)> input(
+      BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())), BIO_free);
+  const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key(
+      input ? PEM_read_bio_PUBKEY(input.get(), nullptr, nullptr, nullptr) : nullptr, EVP_PKEY_free);
+  const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> context(EVP_MD_CTX_new(),
+                                                                        EVP_MD_CTX_free);
+  EVP_PKEY_CTX* settings = nullptr;  // owned by `context`
+  const bool valid =
+      key && context &&
+      EVP_DigestVerifyInit(context.get(), &settings, Digest(), nullptr, key.get()) == 1 &&
+      EVP_PKEY_CTX_set_rsa_padding(settings, RSA_PKCS1_PSS_PADDING) > 0 &&
+      EVP_PKEY_CTX_set_rsa_pss_saltlen(settings, RSA_PSS_SALTLEN_DIGEST) > 0 &&
+      EVP_DigestVerify(context.get(), bytes(decoded), decoded.size(), bytes(signed_part),
+                       signed_part.size()) == 1;
+  return {valid, std::error_code()};
+}
+
 /// Requires a `signature` of valid base64url, because the library does not check that.
 bool has_signature(const std::string& algorithm, const std::string& pem,
                    const std::string& signed_part, const std::string& signature) {
@@ -44,6 +73,9 @@ bool has_signature(const std::string& algorithm, const std::string& pem,
       {"RS256", jwt::PEMSign<jwt::algo::RS256>::verify},
       {"RS384", jwt::PEMSign<jwt::algo::RS384>::verify},
       {"RS512", jwt::PEMSign<jwt::algo::RS512>::verify},
+      {"PS256", verify_pss<EVP_sha256>},
+      {"PS384", verify_pss<EVP_sha384>},
+      {"PS512", verify_pss<EVP_sha512>},
       {"ES256", jwt::PEMSign<jwt::algo::ES256>::verify},
       {"ES384", jwt::PEMSign<jwt::algo::ES384>::verify},
       {"ES512", jwt::PEMSign<jwt::algo::ES512>::verify}};
@@ -103,6 +135,19 @@ void collect_values(const JsonValue& value, std::string_view path, bool in_array
     if (const JsonValue* const first = find_member(value, path.substr(0, dot)))
       collect_values(*first, path.substr(dot + 1), in_array, values);
   }
+}
+
+/// Refuses a token that was not issued for this cluster.
+Status check_audience(const JsonValue& claims, const OauthConfig& config) {
+  const std::string& claim = config.audience_claim;
+  std::set<std::string> audiences;
+  // Only `scope` is a list of words. Any other string is one value, as it is in an array.
+  collect_values(claims, claim, claim != "scope", audiences);
+  if (audiences.contains(config.resource_server_id)) return {};
+  if (audiences.empty())
+    return bad_token(fmt::format("lacks the claim {}; see oauth.audience_claim", in_quotes(claim)));
+  return bad_token(fmt::format("lacks the audience {} in its claim {}",
+                               in_quotes(config.resource_server_id), in_quotes(claim)));
 }
 
 /// Returns the token's scopes for this cluster, with aliases expanded and without their prefix.
@@ -245,15 +290,7 @@ Result<TokenGrant> read_token_claims(std::string_view json, const OauthConfig& c
   const std::string issuer = Members(claims, "").text("iss", "");
   if (issuer != config.issuer)
     return bad_token(fmt::format("has the issuer {} instead of oauth.issuer", in_quotes(issuer)));
-  const JsonValue* const audience = find_member(claims, "aud");
-  const auto is_ours = [&](const JsonValue& one) {
-    return one.is_string() && *as_string(one) == config.resource_server_id;
-  };
-  if (audience == nullptr ||
-      !(audience->is_array() ? std::any_of(audience->begin(), audience->end(), is_ours)
-                             : is_ours(*audience))) {
-    return bad_token(fmt::format("lacks the audience {}", in_quotes(config.resource_server_id)));
-  }
+  SEGUE_RETURN_IF_ERROR(check_audience(claims, config));
   const std::optional<std::int64_t> expires_ms = time_claim_ms(claims, "exp");
   if (!expires_ms) return bad_token("has no expiry time");
   if (*expires_ms <= now_ms) return bad_token("has expired");

@@ -1,5 +1,8 @@
 #include "router/login/token_verifier.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <optional>
 #include <utility>
 #include <vector>
@@ -83,20 +86,27 @@ void TokenVerifier::on_tick() {
 
 void TokenVerifier::load_keys() {
   ++begun_loads_;
-  const auto loaded = std::make_shared<std::optional<Result<SigningKeys>>>();
+  const auto loaded = std::make_shared<std::optional<Result<PublishedKeys>>>();
   const auto load = [loaded, config = config_, stop = stop_.get_token()] {
     *loaded = load_signing_keys(*config, stop);
   };
   background_(load, [this, loaded] {
-    const Result<SigningKeys>& keys = **loaded;
+    const Result<PublishedKeys>& keys = **loaded;
+    // One line names all of the keys, because the log limits the rate of each event.
+    if (keys && !keys->skipped.empty() && keys->skipped != skipped_keys_)
+      log_.warn("oauth_keys_skipped",
+                {{"keys", fmt::format("{}", fmt::join(keys->skipped, "; "))}});
     if (!keys)
       log_.warn("oauth_keys_not_loaded",
                 {{"reason", keys.status()}, {"keys_in_use", keys_->size()}});
-    else if (keys->empty())
+    else if (keys->usable.empty())
       log_.warn("oauth_keys_unusable", {{"advice", "publish an RSA or ECDSA signing key"}});
     else if (finished_loads_ == 0 || lacks_current_keys())
-      log_.info("oauth_keys_loaded", {{"keys", keys->size()}});
-    if (keys) keys_ = std::make_shared<SigningKeys>(*keys);
+      log_.info("oauth_keys_loaded", {{"keys", keys->usable.size()}});
+    if (keys) {
+      keys_ = std::make_shared<SigningKeys>(keys->usable);
+      skipped_keys_ = keys->skipped;
+    }
     load_result_ = keys.status();
     loaded_at_ = time_.now;
     ++finished_loads_;

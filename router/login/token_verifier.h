@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "common/base/loop_time.h"
 #include "common/process/logging.h"
@@ -66,6 +67,7 @@ class TokenVerifier {
   const LoopTime& time_;
   Logger& log_;
   std::shared_ptr<const SigningKeys> keys_ = std::make_shared<SigningKeys>();
+  std::vector<std::string> skipped_keys_;  // logged only when they change
   Attempts queued_;
   Attempts verifying_;
   Attempts awaiting_keys_;

@@ -14,12 +14,13 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   config.additional_scopes_keys = {"a.b"};
   config.scope_aliases = {"x=segue.read:*/*"};
   static const router::SigningKeys kKeys =
-      *router::parse_signing_keys(R"({"keys": [{"kty": "EC", "crv": "P-256",
+      router::parse_signing_keys(R"({"keys": [{"kty": "EC", "crv": "P-256",
       "x": "zwOX-3zJvmNLzukumDv7IvJiex-Qaa-ioXL5mGtG6y4",
-      "y": "9luiBaPdKlFCLuR2CtrkLSptHGbdwgnQXb1lRhJO-GA"}]})");
+      "y": "9luiBaPdKlFCLuR2CtrkLSptHGbdwgnQXb1lRhJO-GA"}]})")
+          ->usable;
   SEGUE_CHECK(!router::verify_token(input, kKeys, config, 1000).is_ok());
   if (const auto keys = router::parse_signing_keys(input)) {
-    for (const router::SigningKey& key : *keys) SEGUE_CHECK(!key.pem.empty());
+    for (const router::SigningKey& key : keys->usable) SEGUE_CHECK(!key.pem.empty());
   }
 
   const auto grant = router::read_token_claims(input, config, 1000);

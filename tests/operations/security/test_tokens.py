@@ -1,5 +1,6 @@
 """Logins with OAuth 2 tokens, on every protocol and in the console."""
 
+import base64
 import hashlib
 import hmac
 import json
@@ -10,7 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
-from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import padding
 from pika import data, spec
 
 from amqp_client import METHOD, Closed, Connection, frame, properties
@@ -283,8 +285,15 @@ def auth0_tokens(settings, roles):
     return access, {"sub": "ann", "aud": settings["client_id"], "nonce": "n", "scope": None}
 
 
+def cognito_tokens(settings, roles):
+    common = {"sub": "7d8c-a528", "cognito:groups": roles}
+    access = {"token_use": "access", "aud": None, "client_id": "1example23456789", "username": "ann",
+              "scope": "openid " + settings["resource_server_id"]}
+    return common | access, common | {"token_use": "id", "aud": "1example23456789", "scope": None}
+
+
 @pytest.mark.parametrize("product, tokens", [("Keycloak", keycloak_tokens), ("Entra ID", entra_tokens),
-                                             ("Auth0", auth0_tokens)])
+                                             ("Auth0", auth0_tokens), ("Amazon Cognito", cognito_tokens)])
 def test_the_recipes_accept_tokens_of_their_shape(make_broker, provider, product, tokens):
     page = (SOURCE / "docs/how-to/log-in-with-tokens.md").read_text()
     recipe = page.split(f"\n### {product}\n")[1].split("\n#")[0]
@@ -303,6 +312,77 @@ def test_the_recipes_accept_tokens_of_their_shape(make_broker, provider, product
     assert "orders" in cluster.segue("queue", "list")
     with pytest.raises(Closed, match="403"):
         connect(cluster, identity)
+
+
+@pytest.mark.parametrize("claim, accepted, refused", [
+    ("aud", ["segue", ["other", "segue"]], [None, "other segue", ["other"]]),
+    ("client_id", ["segue"], [None, "other", "other segue", 7]),
+    ("scope", [EVERYTHING + " segue", [*EVERYTHING.split(), "segue"]], [EVERYTHING])])
+def test_only_the_named_claim_holds_the_audience(make_broker, provider, claim, accepted, refused):
+    cluster = make_broker(audience_claim=claim)
+    for value in accepted:
+        connect(cluster, provider.token(**{"aud": None, claim: value}))
+    for value in refused:
+        with pytest.raises(Closed, match="403"):
+            connect(cluster, provider.token(**{claim: value}))
+
+
+def test_pss_signatures(make_broker, provider):
+    algorithms = ["PS256", "PS384", "PS512"]
+    cluster = make_broker(algorithms=algorithms)
+    other_claims = provider.token(ADMINISTRATOR).split(".")[1]
+    refused = [provider.token()]
+    for algorithm in algorithms:
+        token = provider.token(rsa_algorithm=algorithm)
+        connect(cluster, token)
+        header, claims, signature = token.split(".")
+        key, digest = provider.keys["first"], getattr(hashes, "SHA" + algorithm[2:])()
+        without_pss = base64url(key.sign(f"{header}.{claims}".encode(), padding.PKCS1v15(), digest))
+        refused += [f"{header}.{other_claims}.{signature}", f"{header}.{claims}.{without_pss}"]
+    token = provider.token(rsa_algorithm="PS256", headers={"kid": "elliptic"})
+    provider.add_key("elliptic", elliptic=True)
+    for token in *refused, token:
+        with pytest.raises(Closed, match="403"):
+            connect(cluster, token)
+
+
+@pytest.mark.parametrize("encode", [base64.urlsafe_b64encode, base64.b64encode])
+def test_padded_keys(make_broker, provider, encode):
+    tokens = [provider.token()]
+    provider.add_key("second", elliptic=True)
+    tokens.append(provider.token())
+    provider.served_keys = provider.key_set()
+    for key in provider.served_keys["keys"]:
+        key |= {name: encode(base64.urlsafe_b64decode(key[name] + "==")).decode() for name in "nxy" if name in key}
+    cluster = make_broker()
+    for token in tokens:
+        connect(cluster, token)
+
+
+def test_skipped_keys_are_logged_once(make_broker, provider):
+    usable = provider.key_set()["keys"][0]
+    provider.served_keys = {"keys": [
+        usable, usable | {"kid": "encrypts", "use": "enc"}, usable | {"kid": "short", "n": usable["n"][:172]},
+        usable | {"kid": "broken", "n": "?"}, {"kid": "edwards", "kty": "OKP"}, {"kty": "EC", "crv": "secp256k1"}]}
+    cluster = make_broker()
+    connect(cluster, provider.token())
+    with pytest.raises(Closed, match="403"):
+        connect(cluster, provider.token(headers={"kid": "short"}))  # the router loads the keys again
+    eventually(lambda: "unknown key" in cluster.log("r1"))
+    line, = re.findall(".*oauth_keys_skipped.*", cluster.log("r1"))
+    assert ("'short' has fewer than 2048 bits; 'broken' is malformed; 'edwards' has the unsupported type 'OKP'; "
+            "keys[5] has the unsupported curve 'secp256k1'") in line
+    assert "encrypts" not in line
+
+
+def test_requests_have_a_user_agent(cluster, provider):
+    connect(cluster, provider.token())
+    assert re.fullmatch(r"segue/[\d.]+", provider.user_agent or "")
+
+
+def test_a_keys_file_saved_on_windows(make_broker, provider, tmp_path):
+    (tmp_path / "key.pem").write_bytes(b"\xef\xbb\xbf" + public_pem(provider).replace(b"\n", b"\r\n"))
+    connect(make_broker(keys_file=str(tmp_path / "key.pem")), provider.token())
 
 
 def test_expiry_cancels_consumers_until_the_token_is_replaced(cluster, provider):

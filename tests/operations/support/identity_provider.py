@@ -35,6 +35,7 @@ class Provider(ThreadingHTTPServer):
         self.keys, self.challenges, self.browser_claims = {}, {}, {}
         self.key_requests = self.renewals = 0
         self.down = False
+        self.user_agent = None  # of the last GET request
         self.key_delay = 0  # the seconds before each answer with keys
         self.served_keys = None  # replaces the key set
         self.closing = threading.Event()
@@ -48,12 +49,12 @@ class Provider(ThreadingHTTPServer):
     def add_key(self, name, elliptic=False):
         self.keys[name] = ec.generate_private_key(ec.SECP256R1()) if elliptic else rsa_key(name)
 
-    def token(self, scope=EVERYTHING, seconds=600, headers=None, **claims):
+    def token(self, scope=EVERYTHING, seconds=600, headers=None, rsa_algorithm="RS256", **claims):
         """Returns a token. A claim of None is left out."""
         name, key = list(self.keys.items())[-1]
         claims = {"iss": self.issuer, "aud": "segue", "sub": "ann", "scope": scope, "exp": time.time() + seconds} | claims
         return jwt.encode({claim: value for claim, value in claims.items() if value is not None}, key,
-                          "RS256" if isinstance(key, rsa.RSAPrivateKey) else "ES256", {"kid": name} | (headers or {}))
+                          rsa_algorithm if isinstance(key, rsa.RSAPrivateKey) else "ES256", {"kid": name} | (headers or {}))
 
     def token_of_size(self, size, scope=EVERYTHING):
         """Returns a token of `size` bytes, or up to 3 fewer."""
@@ -85,6 +86,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_GET(self):
         provider, url = self.server, urlsplit(self.path)
+        provider.user_agent = self.headers["User-Agent"]
         if provider.down:
             self.answer(503)
         elif url.path == "/keys":
