@@ -2,6 +2,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -13,6 +14,7 @@
 #include "common/service/service_loop.h"
 #include "node/program.h"
 #include "node/startup_signal_guard.h"
+#include "server/container/start_plan.h"
 #include "server/port_wait.h"
 #include "server/single_node_broker.h"
 #include "storage/io/posix_file_system.h"
@@ -128,6 +130,9 @@ int run(ClusterConfig& config, const node::LoadedDefinitions& definitions,
 
 int run_program(int argc, char** argv) {
   silence_protobuf();
+  // This is private to the container's start script, and so is not in the help.
+  if (argc == 5 && std::string_view(argv[1]) == "internal-start-plan")
+    return print_start_plan(argv[2], argv[3], argv[4]);
   Arguments arguments;
   if (const std::optional<int> code = parse(argc, argv, arguments)) return *code;
   ConfigReloader::block_signal();

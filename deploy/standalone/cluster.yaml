@@ -6,14 +6,15 @@ routers:
   - id: r1
     endpoint: tcp://127.0.0.1:5680
     listen: "tcp://[::]:5680"
-    amqp_listen: "[::]:5672"
+    # segue-standalone sets the variables below from a mounted rabbitmq.conf or enabled_plugins, unless you set them.
+    amqp_listen: "${SEGUE_AMQP_LISTEN:-[::]:5672}"
     # MQTT is off unless these variables hold addresses, such as [::]:1883 and [::]:15675.
     mqtt_listen: ${SEGUE_MQTT_LISTEN:-}
     web_mqtt_listen: ${SEGUE_WEB_MQTT_LISTEN:-}
     # So is STOMP, whose usual ports are 61613 and 15674.
     stomp_listen: ${SEGUE_STOMP_LISTEN:-}
     web_stomp_listen: ${SEGUE_WEB_STOMP_LISTEN:-}
-    http_listen: "[::]:15672"
+    http_listen: "${SEGUE_HTTP_LISTEN:-[::]:15672}"
     metrics_listen: "[::]:15692"
 
 nodes:
@@ -29,7 +30,7 @@ http:
 security:
   require_login: true
   router_key_file: /var/lib/segue/router.key
-  # segue-standalone sets this variable if the first user is guest.
+  # segue-standalone sets this variable if the first user is guest, or if rabbitmq.conf asks for it.
   allow_remote_guest: ${SEGUE_ALLOW_REMOTE_GUEST:-false}
 
 storage:

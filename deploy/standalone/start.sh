@@ -2,6 +2,7 @@
 # Prepares the keys and the first user, and then becomes segue-server. This is the default command of the container
 # image. See docs/how-to/run-one-process.md.
 set -euo pipefail
+shopt -s lastpipe # the last command of a pipeline can set variables
 umask 077
 
 readonly data=/var/lib/segue
@@ -26,44 +27,49 @@ fi
 if [ -e /var/lib/rabbitmq ]; then
   echo "segue: warning: /var/lib/rabbitmq is not used; to keep the messages, mount a new volume at $data" >&2
 fi
+for name in RABBITMQ_{SERVER_ADDITIONAL_ERL_ARGS,NODE_PORT,ENABLED_PLUGINS}; do
+  [ -z "${!name:-}" ] || echo "segue: warning: $name is not used" >&2
+done
 # An interrupted first start can leave half of a key pair.
 if [ ! -s $data/router.key ] || [[ ! -s $data/router.key.pub && ! -e $data/n1 ]]; then
   rm -f $data/router.key{,.pub}
   segue keygen $data/router.key >/dev/null
 fi
 
+# In Kubernetes, clients can use the host name SERVICE.NAMESPACE.
+namespace=$(sed -n 's/^search \([^. ]*\)\.svc\..*/\1/p' /etc/resolv.conf 2>/dev/null) || true
+export SEGUE_NAMESPACE=${SEGUE_NAMESPACE:-$namespace} SEGUE_MEMORY_LIMIT=${SEGUE_MEMORY_LIMIT:-auto}
+
+# server/container/ reads RabbitMQ's files and variables, and refuses a start that would not honor them.
+segue-server internal-start-plan /etc/segue /etc/rabbitmq '[::]' | mapfile -d '' plan
 definitions=()
-default_user='admin'
-for file in /etc/segue/definitions.{json,yaml} /etc/rabbitmq/definitions.json; do
-  [ -e "$file" ] || continue
-  definitions+=(--definitions "$file")
-  default_user='segue-admin' # the first user would take the place of the file's user of the same name
+for entry in "${plan[@]}"; do
+  value=${entry#*=}
+  case ${entry%%=*} in
+    SEGUE_*) export "${entry?}" ;;
+    definitions) definitions+=(--definitions "$value") ;;
+    vhost) vhost=$value ;; # a virtual host to create, if any
+    user) user=$value ;;
+    password) password=$value ;;
+    is_new_user) is_new_user=$value ;; # if this is false, the login is only for the segue command
+    amqp) amqp_port=${value##*:} ;;
+    console) console_port=${value##*:} ;;
+  esac
 done
-if [ -n "${RABBITMQ_DEFAULT_VHOST:-}" ]; then
-  echo "{\"vhosts\": [{\"name\": $(json_string "$RABBITMQ_DEFAULT_VHOST")}]}" >/tmp/vhost.json
+if [ -n "$vhost" ]; then
+  echo "{\"vhosts\": [{\"name\": $(json_string "$vhost")}]}" >/tmp/vhost.json
   definitions+=(--definitions /tmp/vhost.json)
 fi
 
-# RabbitMQ's first user is called guest unless its variable says otherwise.
-user=${SEGUE_ADMIN_USER:-${RABBITMQ_DEFAULT_USER:-${RABBITMQ_DEFAULT_PASS:+guest}}}
-password=${SEGUE_ADMIN_PASSWORD:-${RABBITMQ_DEFAULT_PASS:-}}
-[ -z "${SEGUE_ADMIN_PASSWORD_FILE:-}" ] || password=$(head -n 1 "$SEGUE_ADMIN_PASSWORD_FILE" | tr -d '\r')
 is_generated=false
-if [ -z "$password" ]; then
+if $is_new_user && [ -z "$password" ]; then
   # The file outlives a first start that fails before the password is printed.
   [ -s $generated_password ] || [ -e $data/n1 ] || head -c 15 /dev/urandom | base32 >$generated_password
   if [ -s $generated_password ]; then
     password=$(<$generated_password)
     is_generated=true
-    user=${user:-$default_user}
   fi
 fi
-user=${user:-admin}
-# Nobody connects from inside the container. A guest from a definitions file is not exposed by accident.
-[ "$user" != guest ] || export SEGUE_ALLOW_REMOTE_GUEST=${SEGUE_ALLOW_REMOTE_GUEST:-true}
-# In Kubernetes, clients can use the host name SERVICE.NAMESPACE.
-namespace=$(sed -n 's/^search \([^. ]*\)\.svc\..*/\1/p' /etc/resolv.conf 2>/dev/null) || true
-export SEGUE_NAMESPACE=${SEGUE_NAMESPACE:-$namespace}
 
 has_users=false
 [ ! -e $data/n1 ] || has_users=true
@@ -88,15 +94,17 @@ announce() {
   if $is_generated; then
     echo "Log in as '$user' with the password $password. It is not shown again."
     rm $generated_password
+  elif ! $is_new_user; then
+    $has_users || echo 'Log in as an administrator from the definitions. No other user is created.'
   elif $has_users && [ -n "$password" ]; then
     # Exit code 1 is a refusal.
     SEGUE_USER=$user SEGUE_PASSWORD=$password segue vhost list --timeout 5 &>/dev/null || [ $? != 1 ] ||
       echo "segue: warning: the volume has users, so the login in the environment is ignored; see \`segue user --help\`" >&2
   fi
   # Testcontainers waits for these first three words.
-  echo 'Server startup complete. AMQP is on port 5672, and the console on port 15672.'
+  echo "Server startup complete. AMQP is on port $amqp_port, and the console on port $console_port."
 }
 
 announce &
-export SEGUE_ADMIN_USER=$user SEGUE_ADMIN_PASSWORD=$password SEGUE_MEMORY_LIMIT=${SEGUE_MEMORY_LIMIT:-auto}
+! $is_new_user || export SEGUE_ADMIN_USER=$user SEGUE_ADMIN_PASSWORD=$password
 exec segue-server --config /etc/segue/cluster.yaml "${definitions[@]}"

@@ -3,7 +3,7 @@
 #include <string>
 
 #include "common/crypto/password.h"
-#include "common/process/regular_file.h"
+#include "common/process/text_file.h"
 
 namespace segue::node {
 
@@ -22,9 +22,9 @@ Result<std::string> administrator_hash(const EnvironmentLookup& environment) {
   }
   if (!path.empty()) {
     source = "SEGUE_ADMIN_PASSWORD_FILE=" + path;
-    const Result<std::string> text = read_regular_file(path, 2 * kMaxPasswordBytes);
+    const Result<std::string> text = read_secret_file(path);
     if (!text) return Status(Code::kInvalidConfig, source + ": " + text.status().message());
-    password = text->substr(0, text->find_first_of("\r\n"));
+    password = *text;
   }
   if (const Status valid = check_password(password); !valid) {
     return Status(Code::kInvalidConfig, source + ": the password " + valid.message());

@@ -106,6 +106,20 @@ expect_output defined segue queue list
 echo '{"queues": 7}' >"$work/definitions.json"
 expect_refusal definitions.json podman run --rm -v "$work/definitions.json:/etc/segue/definitions.json:ro" "$image"
 
+say "starting with RabbitMQ's files"
+echo '{"queues": [{"name": "defined", "vhost": "/", "durable": true}]}' >"$work/definitions.json"
+printf '%s\r\n' 'load_definitions = /opt/definitions.json' 'default_user = app' 'default_pass = secret' >"$work/rabbitmq.conf"
+echo '[rabbitmq_management,rabbitmq_mqtt].' >"$work/enabled_plugins"
+chmod 644 "$work/rabbitmq.conf" "$work/enabled_plugins"
+files=(-v "$work/definitions.json:/opt/definitions.json:ro" -v "$work/rabbitmq.conf:/etc/rabbitmq/rabbitmq.conf:ro"
+  -v "$work/enabled_plugins:/etc/rabbitmq/enabled_plugins:ro")
+start "${files[@]}" -p 127.0.0.1::1883
+log_in app secret
+expect_output defined segue queue list
+quietly timeout 60 mosquitto_pub -h 127.0.0.1 -p "$(port 1883)" -u app -P secret -q 1 -t greeting -m hello
+echo 'listeners.ssl.default = 5671' >>"$work/rabbitmq.conf"
+expect_refusal amqps_listen podman run --rm "${files[@]}" "$image"
+
 say "checking the exit code of a broker that cannot start"
 sed 's|/router.key|/missing.key|' deploy/standalone/cluster.yaml >"$work/cluster.yaml"
 chmod 644 "$work/cluster.yaml"
