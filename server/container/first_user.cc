@@ -81,7 +81,7 @@ RabbitmqDefaults read_rabbitmq_defaults(RabbitmqFiles& files, const EnvironmentL
       return {std::move(value), variable};
     const std::optional<RabbitmqSetting> setting = files.take(key);
     if (!setting) return {};
-    if (setting->literal != setting->value)
+    if (setting->literal.size() != setting->value.size())
       report.warnings.push_back(setting->label + " includes its double quotes, as in RabbitMQ");
     if (setting->value.starts_with("encrypted:"))
       report.errors.push_back(setting->label + " is encrypted; set " + variable + " instead");

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <glob.h>
 #include <re2/re2.h>
+#include <strings.h>
 
 #include <cerrno>
 #include <filesystem>
@@ -22,6 +23,16 @@ constexpr int kMaxSubstitutions = 100;
 std::string without_erlang_comments(std::string text) {
   RE2::GlobalReplace(&text, "%.*", "");
   return text;
+}
+
+/// Returns RabbitmqSetting::value.
+std::string plain_value(std::string value) {
+  if (value.size() > 2 && value.front() == '"' && value.back() == '"')
+    value = value.substr(1, value.size() - 2);
+  for (const char* keyword : {"true", "false", "none"}) {
+    if (::strcasecmp(value.c_str(), keyword) == 0) return keyword;
+  }
+  return value;
 }
 
 }  // namespace
@@ -168,10 +179,7 @@ std::vector<RabbitmqSetting> RabbitmqFiles::take_all(const std::string& pattern)
     } else if (literal->empty()) {
       report_.errors.push_back(line.label + " has no value; put one with # in single quotes");
     } else {
-      const bool is_quoted =
-          literal->size() > 2 && literal->front() == '"' && literal->back() == '"';
-      settings.push_back({key, line.label, *literal,
-                          is_quoted ? literal->substr(1, literal->size() - 2) : *literal});
+      settings.push_back({key, line.label, *literal, plain_value(*literal)});
     }
   }
   return settings;

@@ -22,7 +22,7 @@ struct RabbitmqSetting {
   std::string key;
   std::string label;    // names the setting in a message: "FILE:LINE: KEY"
   std::string literal;  // the value as RabbitMQ reads it, for which double quotes are plain text
-  std::string value;    // `literal` without surrounding double quotes
+  std::string value;    // without surrounding double quotes; true, false and none are in lower case
 };
 
 /// The configuration files and the plugin list that were mounted for RabbitMQ's image. Callers take

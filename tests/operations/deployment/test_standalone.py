@@ -210,7 +210,8 @@ def test_rabbitmqs_files_give_the_definitions_the_user_and_the_protocols(contain
 
 @pytest.mark.parametrize("text, password", [
     (BOM + "default_pass = a b\r\n\r\n", "a b"), ("## comment\n\tdefault_pass=a=b   # comment", "a=b"),
-    ("default_pass = 'a#b ' # comment\r\n", "a#b "), ("default_pass = it's\n", "it's"), ('default_pass = "a"', '"a"'),
+    ("default_pass = 'a#b ' # comment\r\n", "a#b "), ("default_pass = it's\n", "it's"),
+    ("default_pass = None", "None"), ('default_pass = "a"', '"a"'),
     ("default_pass = a\n# default_pass = c\ndefault_pass = b\n", "b"), ("default_pass = $a${b}\\", "$a${b}\\"),
     ("default_pass = $(FIRST)-$(cluster_name)\ncluster_name = $(FIRST)\nother = $(UNSET)", "1$(2)-1$(2)")])
 def test_values_are_read_as_rabbitmq_reads_them(container, text, password):
@@ -328,7 +329,7 @@ def test_settings_that_ask_for_nothing_more_are_accepted(container):
     container.mount("enabled_plugins", "[rabbitmq_mqtt,rabbitmq_prometheus].")
     container.mount("rabbitmq.conf", """
         default_user = app
-        default_user_tags.administrator = true
+        default_user_tags.administrator = True
         default_permissions.read = .*
         listeners.ssl = none
         auth_backends.1 = cache
