@@ -466,7 +466,7 @@ oauth:
   # Unit: path. Default: see above.
   # ca_file: provider-ca.crt
   # The accepted signature algorithms, out of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384
-  # and ES512. Defaults to RS256 and ES256.
+  # and ES512. Defaults to RS256, PS256 and ES256.
   # Unit: text. Default: see above.
   # algorithms: RS256
   # Only scopes with this prefix count, or all if it is 'none'. Defaults to resource_server_id

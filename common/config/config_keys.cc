@@ -412,7 +412,7 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_FIELD(oauth.ca_file)},
     {"oauth.algorithms", kTexts, false, "", kNone, kNone, "",
      "The accepted signature algorithms, out of RS256, RS384, RS512, PS256, PS384, PS512, ES256, "
-     "ES384 and ES512. Defaults to RS256 and ES256.",
+     "ES384 and ES512. Defaults to RS256, PS256 and ES256.",
      SEGUE_FIELD(oauth.algorithms)},
     {"oauth.scope_prefix", kText, false, "", kNone, kNone, "",
      "Only scopes with this prefix count, or all if it is 'none'. Defaults to resource_server_id "

@@ -11,7 +11,7 @@
 #include "common/base/utf8.h"
 #include "common/config/config_values.h"
 #include "common/config/listeners.h"
-#include "common/process/regular_file.h"
+#include "common/process/text_file.h"
 #include "common/zmq/curve_keys.h"
 #include "common/zmq/key_file.h"
 
@@ -151,7 +151,7 @@ Status check_etcd_files(const EtcdConfig& etcd) {
        {std::pair("ca_file", etcd.ca_file), std::pair("certificate_file", etcd.certificate_file),
         std::pair("key_file", etcd.key_file)}) {
     if (path.empty()) continue;
-    const Result<std::string> text = read_regular_file(path, kMaxPemBytes);
+    const Result<std::string> text = read_text_file(path, kMaxPemBytes);
     if (text && text->find("-----BEGIN ") != std::string::npos) continue;
     return {Code::kInvalidConfig,
             fmt::format("cannot read replication.etcd.{} '{}': {}", key, path,

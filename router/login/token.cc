@@ -94,7 +94,7 @@ Status check_signature(const JsonValue& header, const std::string& signed_part,
   Members members(header, "");
   const std::string algorithm = members.text("alg", "");
   const bool accepted = config.algorithms.empty()
-                            ? algorithm == "RS256" || algorithm == "ES256"
+                            ? algorithm == "RS256" || algorithm == "PS256" || algorithm == "ES256"
                             : std::ranges::count(config.algorithms, algorithm) > 0;
   if (!accepted)
     return bad_token(fmt::format("uses the algorithm {}, which oauth.algorithms does not allow",

@@ -328,6 +328,7 @@ def test_only_the_named_claim_holds_the_audience(make_broker, provider, claim, a
 
 
 def test_pss_signatures(make_broker, provider):
+    connect(make_broker(), provider.token(rsa_algorithm="PS256"))
     algorithms = ["PS256", "PS384", "PS512"]
     cluster = make_broker(algorithms=algorithms)
     other_claims = provider.token(ADMINISTRATOR).split(".")[1]
