@@ -30,8 +30,10 @@ struct ImportOutcome {
   /// The exit code if a connection failed to open. The error has already been printed.
   std::optional<int> exit_code;
 
-  /// Returns true if nothing has failed or been refused.
-  bool is_complete() const { return !failure && !exit_code && refusals.empty() && not_done == 0; }
+  /// Returns true if nothing has failed, been refused or been skipped.
+  bool is_complete() const {
+    return !failure && !exit_code && refusals.empty() && counts.skipped + not_done == 0;
+  }
 };
 
 /// Prints one line for each note.

@@ -192,7 +192,8 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     }
     const ImportOptions options{.update = update_, .dry_run = dry_run_, .prints = !json_};
     ImportOutcome outcome = import_definitions(console, sessions, wanted, *before, options);
-    if (prune_ && (left_out > 0 || !outcome.is_complete())) {
+    const bool skips_pruning = prune_ && (left_out > 0 || !outcome.is_complete());
+    if (skips_pruning) {
       console.note("segue: --prune removes nothing unless every object of the file is imported");
     } else if (dry_run_) {
       for (const Removal& removal : removals) outcome.removed.push_back(removal.text);
@@ -215,6 +216,7 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     if (outcome.exit_code) return *outcome.exit_code;
     if (outcome.failure) return report(console, "import the definitions", *outcome.failure);
     if (console.stop_requested()) return kExitInterrupted;
+    if (skips_pruning && !removals.empty()) return kExitRefused;
     return outcome.refusals.empty() && left_out == 0 ? kExitOk : kExitRefused;
   }
 
@@ -240,8 +242,12 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     }
     if (json_) return;
     for (const std::string& object : kept_)
-      console.write(fmt::format("kept      {}: is not in the file\n", object));
+      console.write(
+          fmt::format("kept      {}: is not in the file, but --prune does not cover it\n", object));
     for (const Removal& removal : removals) console.write(fmt::format("- {}\n", removal.text));
+    if (!removals.empty() && !dry_run_)
+      console.write(fmt::format("{} marked with - will be removed after the import\n",
+                                counted(removals.size(), "object")));
   }
   void print_differences(Console& console, const ReadDefinitions& document,
                          DefinitionDifferences differences, const ImportOutcome& outcome,
@@ -365,7 +371,7 @@ std::vector<CommandEntry> definitions_commands() {
            "--prune lists the bindings and permissions that the file no longer has, and removes "
            "them after a confirmation. It covers only the lists and virtual hosts that are in the "
            "file, and the bindings to the file's own queues and exchanges. It removes nothing if "
-           "an object was refused or left out.\n\n"
+           "an object was refused, skipped or left out.\n\n"
            "A password that is exactly ${NAME} is read from that environment variable. A user "
            "without a password in the file keeps the current one.\n\n"
            "For an export of RabbitMQ, the command lists the objects that it adapts or leaves out. "

@@ -249,12 +249,13 @@ class Migrate final : public SessionCommand {
     const auto is_risk = [](const DefinitionNote& note) {
       return note.alert == DefinitionNote::Alert::kAtRisk;
     };
-    std::ranges::copy_if(notes, std::back_inserter(findings.risks), is_risk);
-    std::erase_if(notes, is_risk);
     const bool is_safe = predicted.refusals.empty() && findings.risks.empty() &&
+                         std::ranges::none_of(notes, is_risk) &&
                          std::ranges::none_of(notes, &DefinitionNote::left_out);
     const int check_code = is_safe ? kExitOk : kExitRefused;
     if (json_) {
+      std::ranges::copy_if(notes, std::back_inserter(findings.risks), is_risk);
+      std::erase_if(notes, is_risk);
       console.write(plan_json(source, findings, predicted));
       return check_code;
     }

@@ -147,8 +147,6 @@ Result<bool> Migration::recount(BrokerView& view, const BrokerUrl& url) {
 
 void Migration::print_new(const std::vector<DefinitionNote>& notes) {
   for (const DefinitionNote& note : notes) {
-    // The command has printed the risks before it starts a run.
-    if (note.alert == DefinitionNote::Alert::kAtRisk) continue;
     if (printed_.insert(note.object + note.text).second) print_notes(console_, {note});
     is_complete_ &= !note.left_out;
   }

@@ -5,6 +5,7 @@
 #include <yaml-cpp/parser.h>
 
 #include <fmt/format.h>
+#include <re2/re2.h>
 #include <map>
 #include <sstream>
 #include <utility>
@@ -88,16 +89,16 @@ class TreeBuilder final : public YAML::EventHandler {
   /// Classifies the null value of the key that has just been read. yaml-cpp reports a missing value
   /// as a null at the next token.
   ConfigNode::Absence absence_at(const YAML::Mark& mark) const {
-    const auto line_from = [&](const YAML::Mark& from) {
-      const std::size_t begin = std::min(static_cast<std::size_t>(from.pos), text_.size());
-      return first_line(text_.substr(begin));
+    const auto text_from = [&](const YAML::Mark& from) {
+      return text_.substr(std::min(static_cast<std::size_t>(from.pos), text_.size()));
     };
-    if (mark.line == last_scalar_.line && line_from(mark).find_first_of("nN~") == 0)
+    const std::string_view token = text_from(mark).substr(0, 1);
+    if (mark.line == last_scalar_.line && (token == "n" || token == "N" || token == "~"))
       return ConfigNode::Absence::kNone;
-    const std::string_view line = line_from(last_scalar_);
-    const std::size_t next = line.find_first_not_of(" \t", line.find(':') + 1);
-    return next != std::string_view::npos && line[next] == '#' ? ConfigNode::Absence::kComment
-                                                               : ConfigNode::Absence::kOmitted;
+    const std::string_view entry = text_from(last_scalar_);
+    const std::size_t next = entry.find_first_not_of(" \t", entry.find_first_of(":,}") + 1);
+    return next != std::string_view::npos && entry[next] == '#' ? ConfigNode::Absence::kComment
+                                                                : ConfigNode::Absence::kOmitted;
   }
 
   /// Returns the path of the value that is being read, such as "nodes[1].id".
@@ -194,6 +195,9 @@ class TreeBuilder final : public YAML::EventHandler {
 /// Returns advice for a syntax error in line `line` of `text`, counted from 0, or "".
 const char* syntax_hint(std::string_view text, int line) {
   if (line < 0) return "";
+  // The parser notices only in a later line that such a comment has swallowed the closing brace.
+  if (RE2::PartialMatch({text.data(), text.size()}, R"((?m)^[^#\n]*\{[^{}#\n]*: +#[^\n]*\})"))
+    return "; put a value that starts with # in quotes, or it is a comment";
   for (; line > 0; --line) text.remove_prefix(text.find('\n') + 1);
   text = first_line(text);
   const std::size_t first = text.find_first_not_of(' ');

@@ -78,12 +78,14 @@ JsonValue value_of_node(const ConfigNode& node, ReadScalar read_scalar) {
 void find_missing_values(const ConfigNode& node, std::span<const std::string_view> may_be_empty,
                          ConfigProblems& problems) {
   for (const ConfigNode::Entry& entry : node.entries) {
-    if (entry.value.absence != ConfigNode::Absence::kNone &&
-        std::ranges::count(may_be_empty, entry.key) == 0) {
+    const bool is_listed = std::ranges::count(may_be_empty, entry.key) > 0;
+    if (entry.value.absence != ConfigNode::Absence::kNone && !is_listed) {
       problems.add(entry.position, entry.key,
                    "expected a value, or \"\" for empty text, found " + describe(entry.value));
     }
-    find_missing_values(entry.value, may_be_empty, problems);
+    // The keys of a table such as `arguments` are the user's own, even if they match a listed one.
+    const bool is_table = is_listed && entry.value.kind == ConfigNode::Kind::kMap;
+    find_missing_values(entry.value, is_table ? may_be_empty.first(0) : may_be_empty, problems);
   }
   for (const ConfigNode& item : node.items) find_missing_values(item, may_be_empty, problems);
 }

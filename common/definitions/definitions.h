@@ -61,6 +61,7 @@ struct ReadDefinitions {
   /// True if the document has that list, even if it is empty.
   bool lists_bindings = false;
   bool lists_permissions = false;
+  bool has_users = false;  // true even if all of them are left out
 };
 
 struct ReadDefinitionsOptions {

@@ -24,6 +24,7 @@
 #include "common/rules/user_rules.h"
 #include "common/rules/vhost_rules.h"
 #include "common/text/number_format.h"
+#include "common/text/shell_words.h"
 
 namespace segue {
 
@@ -82,8 +83,8 @@ FieldMap settings_in(Members& members, const char* name) {
   return settings;
 }
 
-/// Returns the result of `check`, which validates `settings`. If it would pass with one value as
-/// text, adds that to the error.
+/// Returns the result of `check`, which validates `settings`. If quoting or unquoting one value
+/// would make it pass, adds that to the error.
 template <typename Check>
 Status with_quoting_advice(FieldMap& settings, const Check& check) {
   constexpr std::size_t kMaxTried = 32;
@@ -91,10 +92,17 @@ Status with_quoting_advice(FieldMap& settings, const Check& check) {
   if (status || settings.size() > kMaxTried) return status;
   for (auto& [name, value] : settings) {
     const v1::FieldValue written = value;
-    value.set_string_value(written.has_string_value() ? written.string_value() : json_of(written));
+    if (!written.has_string_value()) {
+      value.set_string_value(json_of(written));
+    } else if (const Result<JsonValue> unquoted = parse_json(written.string_value())) {
+      if (const Result<v1::FieldValue> field = field_of(*unquoted)) value = *field;
+    }
     const bool is_cured = check().is_ok();
     value = written;
-    if (is_cured) return Status(status.code(), status.message() + "; put the value in quotes");
+    if (!is_cured) continue;
+    return Status(status.code(),
+                  status.message() + (written.has_string_value() ? "; remove the value's quotes"
+                                                                 : "; put the value in quotes"));
   }
   return status;
 }
@@ -144,6 +152,7 @@ class RabbitReader {
         each("global_parameters", &RabbitReader::global_parameter, {"name", "value"}));
     other_sections();
     SEGUE_RETURN_IF_ERROR(refusal_);
+    SEGUE_RETURN_IF_ERROR(check_single_vhost());
     if (const auto version = RabbitMqVersion::of(document_)) adapt_to_version(*version, to_);
     return other_vhosts();
   }
@@ -628,33 +637,37 @@ class RabbitReader {
   }
   /// Returns the value of the environment variable if `written` is exactly `${NAME}`. Otherwise
   /// returns `written`.
-  Result<std::string> resolve_password(const std::string& written, const std::string& path) const {
+  Result<std::string> resolve_secret(const std::string& written, const std::string& path) const {
     if (!written.starts_with("${") || !written.ends_with('}')) return written;
     const std::string name = written.substr(2, written.size() - 3);
     if (!is_variable_name(name)) return written;
     if (!options_.environment) {
       return invalid_definitions(
-          fmt::format("{}.password names the environment variable {}, which an import over HTTP "
+          fmt::format("{} names the environment variable {}, which an import over HTTP "
                       "cannot read; send the password itself, or use `segue definitions import`",
                       path, name));
     }
     std::string password = options_.environment(name).value_or("");
     if (!password.empty()) return password;
-    return invalid_definitions(fmt::format(
-        "{}.password: the environment variable {} is not set, or is empty", path, name));
+    return invalid_definitions(
+        fmt::format("{}: the environment variable {} is not set, or is empty", path, name));
   }
   /// Imports a user who has a plain password, a compatible hash or no password.
   Status user(const JsonValue& item, const std::string& path) {
     Members members(item, path);
+    to_.has_users = true;
     v1::UserDefinition user;
     user.set_name(members.text("name"));
-    user.set_password_hash(members.text("password_hash", ""));
+    SEGUE_ASSIGN_OR_RETURN(
+        hash, resolve_secret(members.text("password_hash", ""), path + ".password_hash"));
+    user.set_password_hash(hash);
     const std::string hashing = members.text("hashing_algorithm", kHashings[0]);
     // An export has an Argon2id hash as base64, and `segue user hash` prints it as text.
     if (const auto decoded = base64_decode(user.password_hash());
         decoded && hashing == kHashings.back())
       user.set_password_hash(*decoded);
-    SEGUE_ASSIGN_OR_RETURN(password, resolve_password(members.text("password", ""), path));
+    SEGUE_ASSIGN_OR_RETURN(password,
+                           resolve_secret(members.text("password", ""), path + ".password"));
     const FieldMap limits = settings_in(members, "limits");
     std::vector<std::string> tags = members.tags();
     if (!members.status()) return members.status();
@@ -778,6 +791,23 @@ class RabbitReader {
       note(Effect::kRejected, printable(name),
            fmt::format("not supported by Segue ({} in the document)", number));
     }
+  }
+
+  /// Refuses to separate queues from their policies. In RabbitMQ 3.8's export of one virtual host,
+  /// only the policies name it.
+  Status check_single_vhost() const {
+    if (!to_.from_rabbitmq || options_.mode != Mode::kStrict || has_list("vhosts") ||
+        to_.definitions.queues.empty() || to_.definitions.policies.empty())
+      return {};
+    const std::string& vhost = to_.definitions.policies.begin()->first.first;
+    const auto names_vhost = [](const JsonValue& queue) { return queue.contains("vhost"); };
+    if (vhost == options_.vhost || vhost != to_.definitions.policies.rbegin()->first.first ||
+        std::ranges::any_of(*find_member(document_, "queues"), names_vhost))
+      return {};
+    return invalid_definitions(
+        fmt::format("the policies belong to the virtual host {}, but the queues name none; import "
+                    "the file with `segue definitions import {}`",
+                    in_quotes(vhost), shell_option("--vhost", vhost)));
   }
 
   Status other_vhosts() {

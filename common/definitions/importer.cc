@@ -39,6 +39,15 @@ void keep_omitted_settings(DefinedObject& object, const CatalogState& current) {
   }
 }
 
+/// Makes an update keep a queue without a delivery limit, unless it states one. Omitting -1 counts
+/// as equal, so the author of the document cannot know that the queue would get the default limit.
+void keep_unlimited_deliveries(v1::QueueDefinition& wanted, const CatalogState& current) {
+  const v1::QueueDefinition* const existing = current.find_queue(wanted.vhost(), wanted.name());
+  if (existing == nullptr || number_of(*existing, kDeliveryLimit) != kNoDeliveryLimit) return;
+  wanted.mutable_arguments()->insert(
+      {std::string(kDeliveryLimit.name), *value_of(*existing, kDeliveryLimit)});
+}
+
 }  // namespace
 
 void Importer::run(std::span<DefinedObject> objects, const Definitions& current,
@@ -62,10 +71,9 @@ void Importer::run(std::span<DefinedObject> objects, const Definitions& current,
       const std::optional<Status>& answer = answers[i];
       if (!answer) continue;
       record(*batch[i], *answer);
-      // Later decisions depend only on virtual hosts and users, so the others need no memory here.
-      const v1::CatalogOperation& operation = batch[i]->operation;
-      if (answer->is_ok() && (operation.has_declare_vhost() || operation.has_set_user()))
-        static_cast<void>(known.apply(operation));
+      // Later decisions depend on the new virtual hosts, but not on other new objects.
+      if (answer->is_ok() && batch[i]->operation.has_declare_vhost())
+        static_cast<void>(known.apply(batch[i]->operation));
     }
     if (std::ranges::any_of(answers, [](const auto& answer) { return !answer; })) return;
   }
@@ -96,7 +104,10 @@ bool Importer::prepare(DefinedObject& object, const CatalogState& current) {
     }
     object.difference = std::move(compared.difference);
     v1::CatalogOperation& operation = object.operation;
-    if (operation.has_declare_queue()) operation.mutable_declare_queue()->set_update(updates);
+    if (operation.has_declare_queue() && updates) {
+      operation.mutable_declare_queue()->set_update(true);
+      keep_unlimited_deliveries(*operation.mutable_declare_queue()->mutable_queue(), current);
+    }
     if (operation.has_declare_vhost() && object.exists())
       operation.mutable_declare_vhost()->set_update(updates);
   }
@@ -115,6 +126,7 @@ void Importer::record(const DefinedObject& object, const Status& answer) {
     ++(object.exists() ? counts_.changed : counts_.created);
     if (object.is_conditional && object.operation.set_user().remove_password())
       warn(object, kNoPasswordNote);
+    if (object.operation.has_set_user()) imported_users_.insert(object.operation.set_user().name());
     if (listener_.on_accepted) listener_.on_accepted(object);
   } else {
     ++counts_.refused;
@@ -142,9 +154,11 @@ bool Importer::resolve(DefinedObject& object, const CatalogState& current) {
   if (existing == nullptr || on_conflict_ == OnConflict::kUpdate) return true;
   wanted.mutable_arguments()->erase(std::string(kDeliveryLimit.name));
   if (value_of(*existing, kDeliveryLimit) == nullptr && existing->default_delivery_limit()) {
-    warn(object, fmt::format("exists with the default delivery limit of {}, which it did not have "
-                             "in RabbitMQ; import with --update to remove the limit",
-                             kDefaultDeliveryLimit));
+    warn(object,
+         fmt::format("exists with the default delivery limit of {}, which it did not have "
+                     "in RabbitMQ; import with --update to remove the limit",
+                     kDefaultDeliveryLimit),
+         DefinitionNote::Alert::kAtRisk);
   }
   return true;
 }
@@ -163,16 +177,17 @@ Status Importer::check(const DefinedObject& object, const CatalogState& current)
         fmt::format("it already exists with different settings ({}); use --update to replace it",
                     object.difference));
   }
-  if (const v1::UserDefinition* const user =
-          current.users().find(operation.set_permission().user()))
+  // A user that was kept or refused may lack the topic permissions that restrict this permission.
+  const v1::UserDefinition* const user = current.users().find(operation.set_permission().user());
+  if (user != nullptr && !imported_users_.contains(user->name()))
     SEGUE_RETURN_IF_ERROR(check_restrictions(object, *user));
   // The router would close the connection if it could not parse the request.
   return check_nesting(operation);
 }
 
-void Importer::warn(const DefinedObject& object, std::string text) const {
-  if (listener_.on_warning)
-    listener_.on_warning({false, object.text, std::move(text), DefinitionNote::Alert::kWarning});
+void Importer::warn(const DefinedObject& object, std::string text,
+                    DefinitionNote::Alert alert) const {
+  if (listener_.on_warning) listener_.on_warning({false, object.text, std::move(text), alert});
 }
 
 }  // namespace segue

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <functional>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -56,9 +57,9 @@ class Importer {
 
   /// Imports `objects`, which are in the order of objects_of(), in batches of at most `batch_size`.
   ///
-  /// `current` needs the cluster's virtual hosts, its users if `objects` has users or permissions,
-  /// and the queues of conditional objects. Other objects that it omits are sent as if they were
-  /// new. Stops after a batch if `should_stop` returns true.
+  /// `current` needs the cluster's virtual hosts, the users and queues of conditional objects, and
+  /// the users of restricted permissions. Other objects that it omits are sent as if they were new.
+  /// Stops after a batch if `should_stop` returns true.
   void run(std::span<DefinedObject> objects, const Definitions& current, std::size_t batch_size,
            const Sender& send, const std::function<bool()>& should_stop);
   /// Predicts run() without sending anything. `current` needs all objects.
@@ -79,11 +80,13 @@ class Importer {
   bool resolve(DefinedObject& object, const CatalogState& current);
   /// Returns the reason for refusing `object` without asking the cluster.
   Status check(const DefinedObject& object, const CatalogState& current) const;
-  void warn(const DefinedObject& object, std::string text) const;
+  void warn(const DefinedObject& object, std::string text,
+            DefinitionNote::Alert alert = DefinitionNote::Alert::kWarning) const;
 
   OnConflict on_conflict_;
   Listener listener_;
   ImportCounts counts_;
+  std::set<std::string> imported_users_;
 };
 
 }  // namespace segue

@@ -33,18 +33,26 @@ std::vector<Removal> plan_pruning(const ReadDefinitions& document, const Definit
   std::set<std::string> named;
   for (const DefinedObject& object : objects_of(wanted, home)) named.insert(object.vhost);
   std::set<std::string> bindings;
-  for (const v1::BindingDefinition& binding : wanted.bindings)
+  std::set<Definitions::Key> sources;
+  for (const v1::BindingDefinition& binding : wanted.bindings) {
     bindings.insert(binding_identity(binding));
+    sources.emplace(binding.vhost(), binding.exchange());
+  }
+  const auto is_prunable = [&](const v1::BindingDefinition& binding) {
+    // An auto-delete exchange would be deleted with its last binding.
+    const auto source = current.exchanges.find({binding.vhost(), binding.exchange()});
+    const bool deletes_source = source != current.exchanges.end() && source->second.auto_delete() &&
+                                !sources.contains(source->first);
+    return !deletes_source && !bindings.contains(binding_identity(binding)) &&
+           has_lasting_destination(wanted, binding) && has_lasting_destination(current, binding);
+  };
   std::vector<Removal> removals;
   for (DefinedObject& object : objects_of(current, home)) {
     const v1::CatalogOperation& operation = object.operation;
     if (!named.contains(object.vhost)) continue;
     const std::string& user = operation.set_permission().user();
     v1::Request request;
-    if (operation.has_bind() && document.lists_bindings &&
-        !bindings.contains(binding_identity(operation.bind())) &&
-        has_lasting_destination(wanted, operation.bind()) &&
-        has_lasting_destination(current, operation.bind())) {
+    if (operation.has_bind() && document.lists_bindings && is_prunable(operation.bind())) {
       request = unbind_request(operation.bind());
     } else if (operation.has_set_permission() && document.lists_permissions && user != caller &&
                !wanted.permissions.contains({object.vhost, user})) {

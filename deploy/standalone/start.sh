@@ -24,6 +24,11 @@ if [ -n "${RABBITMQ_DEFAULT_USER_FILE:-}${RABBITMQ_DEFAULT_PASS_FILE:-}" ]; then
   echo "segue: RABBITMQ_DEFAULT_*_FILE is not supported; set SEGUE_ADMIN_USER and SEGUE_ADMIN_PASSWORD_FILE" >&2
   exit 78
 fi
+if [ -n "${RABBITMQ_SSL_CERTFILE:-}${RABBITMQ_MANAGEMENT_SSL_CERTFILE:-}" ]; then
+  echo "segue: RABBITMQ_*SSL_CERTFILE asks for TLS, but is not supported; remove it, and set routers[].amqps_listen or" \
+    "routers[].https_listen, tls.certificate_file and tls.key_file in cluster.yaml" >&2
+  exit 78
+fi
 if [ -e /var/lib/rabbitmq ]; then
   echo "segue: warning: /var/lib/rabbitmq is not used; to keep the messages, mount a new volume at $data" >&2
 fi

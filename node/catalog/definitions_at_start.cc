@@ -1,6 +1,7 @@
 #include "node/catalog/definitions_at_start.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "common/definitions/import_plan.h"
@@ -23,6 +24,24 @@ void log_note(Logger& log, const std::string& path, const DefinitionNote& note) 
           {{"document", path}, {"object", note.object}, {"detail", note.text}});
 }
 
+/// Reorders the objects of several documents, because one may depend on an object in a later file.
+template <typename Object>
+void order_across_documents(std::vector<Object>& objects) {
+  // A cluster's first user must be an administrator. Of two users with one name, the first counts.
+  std::set<std::string> names;
+  const auto administrator = std::ranges::find_if(objects, [&](const Object& object) {
+    const v1::UserChange& user = object.wanted.operation.set_user();
+    return names.insert(user.name()).second && user.administrator() && !user.remove_password();
+  });
+  if (administrator != objects.end())
+    std::rotate(objects.begin(), administrator, administrator + 1);
+  std::ranges::stable_sort(objects, {}, [](const Object& object) {
+    const v1::CatalogOperation& operation = object.wanted.operation;
+    if (operation.has_declare_vhost()) return 0;
+    return operation.has_bind() || operation.has_set_permission() ? 2 : 1;
+  });
+}
+
 }  // namespace
 
 Result<std::vector<DefinitionsDocument>> load_definitions_documents(
@@ -31,20 +50,26 @@ Result<std::vector<DefinitionsDocument>> load_definitions_documents(
     SEGUE_ASSIGN_OR_RETURN(read, load_definitions(path));
     documents.push_back({path, std::move(read)});
   }
-  TrialCatalog trial;
+  struct Object {
+    DefinedObject wanted;
+    const std::string* path;
+  };
+  std::vector<Object> objects;
   for (const DefinitionsDocument& document : documents) {
-    for (const DefinedObject& object :
-         objects_of(document.read.definitions, std::string(kDefaultVhost))) {
-      const Status valid = trial.apply(object.operation);
-      // These two errors depend on the state of the real cluster, which may accept the object.
-      if (valid || valid.code() == Code::kNotFound || valid.code() == Code::kResourceError)
-        continue;
-      const bool default_vhost = object.vhost.empty() || object.vhost == kDefaultVhost;
-      return Status(
-          Code::kInvalidConfig,
-          document.path + ": " + valid.message() +
-              (default_vhost ? "" : " (in virtual host " + quoted_name(object.vhost) + ")"));
-    }
+    for (DefinedObject& object : objects_of(document.read.definitions, std::string(kDefaultVhost)))
+      objects.push_back({std::move(object), &document.path});
+  }
+  order_across_documents(objects);
+  TrialCatalog trial;
+  for (const auto& [object, path] : objects) {
+    const Status valid = trial.apply(object.operation);
+    // These two errors depend on the state of the real cluster, which may accept the object.
+    if (valid || valid.code() == Code::kNotFound || valid.code() == Code::kResourceError) continue;
+    const bool default_vhost = object.vhost.empty() || object.vhost == kDefaultVhost;
+    return Status(
+        Code::kInvalidConfig,
+        *path + ": " + valid.message() +
+            (default_vhost ? "" : " (in virtual host " + quoted_name(object.vhost) + ")"));
   }
   return documents;
 }
@@ -62,12 +87,7 @@ DefinitionsAtStart::DefinitionsAtStart(std::vector<DefinitionsDocument> document
     importers_.emplace_back(OnConflict::kKeep, listener_for(document.path));
     paths_.push_back(std::move(document.path));
   }
-  // An object may depend on one in a later file, such as a binding on its queue.
-  std::ranges::stable_sort(objects_, {}, [](const Object& object) {
-    const v1::CatalogOperation& operation = object.wanted.operation;
-    if (operation.has_declare_vhost()) return 0;
-    return operation.has_bind() || operation.has_set_permission() ? 2 : 1;
-  });
+  order_across_documents(objects_);
   failed_ = objects_.size();
 }
 

@@ -12,6 +12,7 @@
 #include "common/definitions/import_plan.h"
 #include "common/definitions/importer.h"
 #include "common/json/objects/object_json.h"
+#include "common/process/text_file.h"
 #include "router/api/routes.h"
 
 namespace segue::router::api {
@@ -104,17 +105,30 @@ void move_to_vhost(DefinedObject& object, const std::string& vhost) {
   if (operation.has_set_policy()) operation.mutable_set_policy()->set_vhost(vhost);
 }
 
-/// Adds the existing queues on which conditional objects depend to `current`.
-Status collect_needed_queues(ApiSession& session, const std::vector<DefinedObject>& objects,
-                             Definitions& current) {
-  std::map<std::string, std::set<std::string>> needed;  // by virtual host
+/// Adds the users and queues that Importer::run() needs to `current`. A cluster can have too many
+/// to keep them all.
+Status collect_needed(ApiSession& session, const std::vector<DefinedObject>& objects,
+                      Definitions& current) {
+  std::set<std::string> users;
+  std::map<std::string, std::set<std::string>> queues;  // by virtual host
   for (const DefinedObject& object : objects) {
     const v1::CatalogOperation& operation = object.operation;
-    if (!object.is_conditional || !current.vhosts.contains(object.vhost)) continue;
-    needed[object.vhost].insert(operation.has_bind() ? operation.bind().queue()
-                                                     : operation.declare_queue().queue().name());
+    if (!object.restrictions.empty()) users.insert(operation.set_permission().user());
+    if (!object.is_conditional) continue;
+    if (operation.has_set_user()) {
+      users.insert(operation.set_user().name());
+    } else if (current.vhosts.contains(object.vhost)) {
+      queues[object.vhost].insert(operation.has_bind() ? operation.bind().queue()
+                                                       : operation.declare_queue().queue().name());
+    }
   }
-  for (const auto& vhost : needed) {
+  const auto add_user = [&](const v1::UserDescription& user) {
+    if (users.contains(user.definition().name()))
+      current.users[user.definition().name()] = user.definition();
+    return Status();
+  };
+  if (!users.empty()) SEGUE_RETURN_IF_ERROR(each_user(session, {}, add_user));
+  for (const auto& vhost : queues) {
     SEGUE_RETURN_IF_ERROR(session.enter(vhost.first));
     const auto add = [&](const v1::QueueDescription& queue) {
       if (vhost.second.contains(queue.name()))
@@ -145,7 +159,7 @@ Result<std::vector<std::optional<Status>>> send_objects(
 /// skip.
 Status import_objects(Call& call, std::vector<DefinedObject>& objects, Definitions& current,
                       Importer::Listener listener) {
-  SEGUE_RETURN_IF_ERROR(collect_needed_queues(call.session, objects, current));
+  SEGUE_RETURN_IF_ERROR(collect_needed(call.session, objects, current));
   Status skipped;  // the first refusal after which the import has continued
   Status failure;  // the reason for stopping
   listener.on_refused = [&](const DefinedObject& object, const Status& reason) {
@@ -189,6 +203,7 @@ Status check_complete(const std::vector<DefinitionNote>& notes) {
 Status write_preview(Call& call, std::vector<DefinedObject>& objects, Definitions& current,
                      Importer::Listener listener, JsonWriter& json) {
   constexpr std::size_t kBytesPerObject = 3072;  // an estimate, for its three copies
+  SEGUE_RETURN_IF_ERROR(collect_users(call.session, current));
   std::size_t counted = 0;
   const auto collect = [&] {
     SEGUE_RETURN_IF_ERROR(collect_objects(call.session, call.session.vhost(), current));
@@ -224,13 +239,14 @@ Status write_preview(Call& call, std::vector<DefinedObject>& objects, Definition
 }
 
 Reply import_definitions(Call& call) {
+  SEGUE_RETURN_IF_ERROR(utf8_text(call.raw_body).status());
   // The reader also accepts YAML, whose memory use body() could not estimate.
   SEGUE_RETURN_IF_ERROR(call.body().status());
   ReadDefinitionsOptions options{.mode = ReadDefinitionsOptions::Mode::kNoteLosses};
   if (call.has("vhost")) options.vhost = call["vhost"];
   // Reading can hash passwords, so first make sure that the caller is an administrator.
+  SEGUE_RETURN_IF_ERROR(each_user(call.session, "", [](const auto&) { return Status(); }));
   Definitions current;
-  SEGUE_RETURN_IF_ERROR(collect_users(call.session, current));
   SEGUE_RETURN_IF_ERROR(collect_vhosts(call.session, current));
   SEGUE_ASSIGN_OR_RETURN(read, read_definitions(call.raw_body, options));
   SEGUE_ASSIGN_OR_RETURN(cluster, cluster_status(call));

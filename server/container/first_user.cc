@@ -26,8 +26,8 @@ DefinedUsers read_defined_users(const std::vector<std::string>& paths,
       report.errors.push_back(read.status().message());
       continue;
     }
+    users.any |= read->has_users;
     for (const auto& [name, user] : read->definitions.users) {
-      users.any = true;
       const bool can_log_in =
           !user.password_hash().empty() && (name != "guest" || security.allow_remote_guest);
       const bool is_settled = users.administrator && !users.administrator->password.empty();

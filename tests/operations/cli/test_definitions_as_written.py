@@ -43,11 +43,15 @@ def test_an_ambiguous_file_is_refused_with_its_cause(cluster, tmp_path):
     for content, cause in [
         (BINDING % "#", "5:5: key 'routing_key': expected a value, or \"\" for empty text, found only a comment; put"),
         (BINDING % "#.error", "starts with # in quotes"),
+        (BINDING % "k\n    arguments:\n      tags: #urgent", "key 'tags': expected a value"),
         (BINDING % "", "5:5: key 'routing_key': expected a value"),
         (BINDING % "*.created", "put it in quotes"),
         (BINDING % "010", "bindings[0].routing_key is a number; it must be a string, so put it in quotes"),
         (BINDING % '"a\\.b"', "use single quotes"),
         ("queues: [{name: q, arguments: {x-dead-letter-exchange: 1}}]", "put the value in quotes"),
+        ("queues: [{name: q, arguments: {x-message-ttl: '5'}}]", "remove the value's quotes"),
+        ("bindings:\n  - {source: e, destination: q, routing_key: #}\n", "starts with # in quotes"),
+        (json.dumps(QUEUES | {"policies": [{"vhost": "shop", "name": "p", "pattern": ""}]}), "import --vhost shop"),
         ("queues: [{name: a}]\nqueues: [{name: b}]", "2:1: key 'queues': duplicate key; first defined in line 1"),
         ('{"queues": [{"name": "a"}], "queues": []}', "key 'queues': duplicate key"),
         ('{"rabbit_version": "4.2.5", "queues": [{"name": "a", "name": "b"}]}', "key 'queues[0].name': duplicate"),
@@ -59,6 +63,7 @@ def test_an_ambiguous_file_is_refused_with_its_cause(cluster, tmp_path):
         assert cause in refusal(cluster, path), content
     os.truncate(path, 3 << 30)
     assert "is larger than 128" in refusal(cluster, path)
+    assert "UTF-16" in cluster.api("POST", "definitions", "{}".encode("utf-16"), 400).json["reason"]
     assert cluster.get("queues") == []
 
 
@@ -134,3 +139,14 @@ def test_a_start_binds_a_queue_of_a_later_file(make_cluster, tmp_path):
     cluster = make_cluster(nodes=1, settings={"definitions": list(map(str, paths))})
     assert keys(cluster) == ["k"]
     cluster.wait_for_log("n1", "WARN event=definition_warning .*_comment")
+
+
+def test_a_start_finds_the_administrator_in_a_later_file(make_cluster, tmp_path):
+    paths = [tmp_path / "app.json", tmp_path / "ops.json"]
+    app = {"name": "app", "password": "secret", "tags": ["management"]}
+    for path, users in zip(paths, ([app], [app | {"tags": ["administrator"]}, ADMINISTRATOR]), strict=True):
+        path.write_text(json.dumps({"users": users}))
+    cluster = make_cluster(start=False, nodes=1, settings={"definitions": list(map(str, paths))})
+    cluster.login = ROOT
+    cluster.start_all()
+    assert cluster.get("users/app")["tags"] == ["management"]

@@ -88,3 +88,12 @@ def test_it_removes_nothing_after_a_refusal_or_an_omission(broker):
     for exchange in {"name": "inner", "type": "direct"}, {"name": "plugin", "type": "x-recent-history"}:
         assert "0 removed" in prune(broker, FILE | {"exchanges": [exchange]}, "--yes", code=1)
         assert before <= state(broker)
+    misspelled = {"rabbit_version": "4.2.5", "bindings": [binding("ordres")]}
+    assert "0 removed" in prune(broker, FILE | misspelled, "--yes", code=1)
+
+
+def test_it_does_not_take_the_last_binding_of_an_auto_delete_exchange(broker):
+    document = {"exchanges": [{"name": "e", "type": "topic", "auto_delete": True}], "queues": QUEUES[:1]}
+    for keys, left in (["a"], ["a"]), (["b"], ["b"]), ([], ["b"]):
+        prune(broker, document | {"bindings": [binding("orders", key, source="e") for key in keys]}, "--yes")
+        assert [one["routing_key"] for one in broker.get("exchanges/%2F/e/bindings/source")] == left

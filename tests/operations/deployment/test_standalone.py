@@ -363,6 +363,17 @@ def test_the_variables_change_no_user_of_the_definitions(container):
     assert all(f"{name} creates and changes no user" in output for name in APP) and "from-environment" not in output
 
 
+def test_a_user_who_cannot_be_imported_is_not_made_an_administrator(container):
+    user = {"name": APP["RABBITMQ_DEFAULT_USER"], "password_hash": "AAAA", "hashing_algorithm": "md5"}
+    container.mount("definitions.json", {"rabbit_version": "3.8.0", "users": [user]})
+    plan, warnings = container.plan(**APP)
+    assert plan["user"] == "segue-admin" and "creates and changes no user" in warnings
+
+
+def test_the_variables_for_tls_stop_the_container(container):
+    assert "tls.certificate_file" in container.refusal(RABBITMQ_SSL_CERTFILE="/certs/server.pem")
+
+
 def test_definitions_without_an_administrator_get_the_generated_one(container):
     # Nobody outside the container can log in as this guest.
     container.mount("definitions.json", users(admin="", guest="administrator"))

@@ -83,11 +83,18 @@ def test_a_quorum_queue_keeps_the_delivery_limit_of_its_version(target, version,
 
 def test_an_existing_queue_loses_its_default_limit_only_with_update(target):
     load(target, export("4.2.5"))
-    assert "warning   queue 'jobs': exists with the default delivery limit" in load(target, export("3.13.7"))
+    assert "at risk   queue 'jobs': exists with the default delivery limit" in load(target, export("3.13.7"))
     target.api("POST", "definitions", export("3.13.7"), 204)
     assert deliveries(target, "jobs") == 21
     load(target, export("3.13.7"), "--update")
     assert deliveries(target, "jobs") == REQUEUES
+
+
+def test_an_update_sets_a_delivery_limit_only_if_it_states_one(target):
+    load(target, export("3.13.7"))
+    for arguments, limit in ({"x-max-length": 5}, -1), ({"x-delivery-limit": 20}, 20):
+        load(target, {"queues": [{"name": "jobs", "arguments": QUORUM | arguments}]}, "--update")
+        assert target.get("queues/%2F/jobs")["arguments"] == QUORUM | arguments | {"x-delivery-limit": limit}
 
 
 def test_an_import_from_4_3_names_the_queues_that_count_a_nack(target):
