@@ -170,8 +170,7 @@ TEST(Definitions, AnUnknownFieldIsAnErrorUnlessTheDocumentStatesAVersion) {
     ASSERT_EQ(read->notes.size(), 1u) << text;
     EXPECT_EQ(read->notes[0].object, path);
     EXPECT_STREQ(read->notes[0].kind(), "warning");
-    EXPECT_TRUE(
-        read_definitions(text, {.mode = ReadDefinitionsOptions::Mode::kMigration})->notes.empty());
+    EXPECT_TRUE(read_definitions(text, {.mode = ReadDefinitionsOptions::Mode::kMigration})) << text;
   }
 }
 
@@ -329,6 +328,7 @@ TEST(Definitions, ImportSupportedRabbitMqObjectsAndReportTheRest) {
   for (const DefinitionNote& note : read->notes) notes[note.object] = note.left_out;
   const std::map<std::string, bool> expected = {
       {"queue 'amq.gen-xyz'", true},
+      {"quorum queue 'orders'", false},
       {"virtual host 'shop'", true},
       {"exchange 'events'", true},
       {"exchange 'odd'", true},

@@ -188,7 +188,7 @@ TEST_F(DefinitionsAtStartTest, InvalidDocumentErrorNamesFileAndObject) {
                 .find("policy 'p'"),
             std::string::npos);
   EXPECT_EQ(with(R"("queues": [{"name": 5}])"),
-            path + ": queues[0].name is a number; it must be a string");
+            path + ": queues[0].name is a number; it must be a string, so put it in quotes");
   EXPECT_EQ(with(R"("bindings": [{"source": "amq.topic", "destination": "elsewhere"}],
                     "queues": [{"name": "q", "vhost": "elsewhere"}, {"name": ""}])")
                 .find(path + ": queues[1] cannot be imported as written: the queue name is empty"),
