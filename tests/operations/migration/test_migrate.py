@@ -217,7 +217,7 @@ def test_both_imports_report_what_will_differ(cluster):
     assert json.loads(printed)["notes"] == notes
     assert json.loads(printed)["refusals"] == report["refusals"] != []
     assert notes[0]["text"].endswith(
-        r"segue shovel --from 'amqp://USER@SEGUE_HOST/%2F' --queue 'it'\''s' --to 'amqps://ann@b:5671/v' --to-exchange 'x'")
+        r"segue shovel --from amqp://USER@SEGUE_HOST/%2F --queue 'it'\''s' --to amqps://ann@b:5671/v --to-exchange x")
     assert notes[1]["object"] == "queue 'jobs'" and "single copy" in notes[1]["text"]
     assert cluster.get("queues") == []
 
