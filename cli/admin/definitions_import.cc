@@ -5,6 +5,7 @@
 #include <future>
 
 #include "client/operator_calls.h"
+#include "common/base/utf8.h"
 #include "common/definitions/import_plan.h"
 
 namespace segue::cli {
