@@ -372,6 +372,7 @@ void RouterProcessImpl::run_iteration() {
     tick();
   }
   router_.end_iteration();
+  sockets_.acknowledge_input();
   if (state_ != State::kServing) continue_shutdown(now);
 }
 
@@ -390,6 +391,7 @@ void RouterProcessImpl::serve_node_frames() {
   const TimePoint now = clock_.now();
   has_more_input_ |= nodes_.poll(now);
   router_.end_iteration();
+  sockets_.acknowledge_input();
   if (state_ != State::kServing) continue_shutdown(now);
 }
 
@@ -403,7 +405,8 @@ void RouterProcessImpl::tick() {
 
 Duration RouterProcessImpl::idle_time() const {
   if (has_more_input_ || router_.has_pending_work() || sockets_.has_pending_work()) return {};
-  return std::min({next_tick_, nodes_.next_timer(), router_.next_timer()}) - clock_.now();
+  return std::min({next_tick_, nodes_.next_timer(), router_.next_timer(), sockets_.next_timer()}) -
+         clock_.now();
 }
 
 std::uint64_t RouterProcessImpl::load_bytes() const {

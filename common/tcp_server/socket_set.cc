@@ -26,6 +26,10 @@ constexpr std::size_t kLastInputBytes = 64 << 10;
 // for a client that does not read, which looks like progress.
 constexpr int kMaxUnsentBytes = 256 << 10;
 constexpr std::chrono::seconds kCloseLinger{2};
+// How long input waits for an answer, which carries the TCP acknowledgement without a system call.
+constexpr std::chrono::milliseconds kAnswerWait{1};
+// Once that wait has been in vain, this many acknowledgements of the connection skip it.
+constexpr int kPromptAcknowledgements = 32;
 
 }  // namespace
 
@@ -124,6 +128,20 @@ class SocketSet::Connection final : public Socket {
     schedule();
   }
 
+  /// Acknowledges the unanswered input if that is due. Returns when to call this again, or
+  /// TimePoint::max() if nothing is left to acknowledge.
+  TimePoint acknowledge_input() {
+    if (acknowledge_at_ <= set_.now_) {
+      const int on = 1;
+      // After a failure, the kernel acknowledges later.
+      if (!ended_) ::setsockopt(socket_->descriptor(), IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on);
+      prompt_left_ = prompt_left_ > 0 ? prompt_left_ - 1 : kPromptAcknowledgements;
+      acknowledge_at_ = TimePoint::max();
+    }
+    is_in_unanswered_ = acknowledge_at_ != TimePoint::max();
+    return acknowledge_at_;
+  }
+
   /// Reads and writes once. Returns the number of bytes. Destroys this object if it has ended.
   std::size_t take_turn() {
     const std::uint32_t events = std::exchange(ready_events_, 0);
@@ -179,6 +197,10 @@ class SocketSet::Connection final : public Socket {
     before_read_ = done.next;
     received_ += done.bytes;
     if (done.bytes > 0) {
+      if (std::exchange(has_written_, false)) {
+        acknowledge_at_ = prompt_left_ > 0 ? set_.now_ : set_.now_ + kAnswerWait;
+        if (!std::exchange(is_in_unanswered_, true)) set_.unanswered_.push_back(id_);
+      }
       const std::string_view data(set_.scratch_.data(), done.bytes);
       if (!closing_) emit({.type = Type::kData, .id = id_, .borrowed = data});
     } else if (done.next == Next::kEnded) {
@@ -214,6 +236,10 @@ class SocketSet::Connection final : public Socket {
         schedule();
         return total;
       }
+      if (bytes > 0) {
+        has_written_ = true;
+        acknowledge_at_ = TimePoint::max();
+      }
       total += bytes;
       output_.pop(bytes);
       before_write_ = next == Next::kReadable ? next : Next::kWritable;
@@ -235,6 +261,11 @@ class SocketSet::Connection final : public Socket {
   Next before_write_ = Next::kWritable;
   std::uint32_t interest_ = 0;
   std::uint32_t ready_events_ = 0;
+  TimePoint acknowledge_at_ = TimePoint::max();
+  int prompt_left_ = 0;  // see kPromptAcknowledgements
+  // The kernel starts to delay acknowledgements only with a write, such as a TLS handshake's.
+  bool has_written_ = true;
+  bool is_in_unanswered_ = false;
   bool scheduled_ = false;
   bool closing_ = false;
   bool ends_output_ = false;  // once the queued bytes are written
@@ -285,6 +316,17 @@ void SocketSet::report(SocketEvent event) {
 void SocketSet::hand_over(std::uint64_t id, std::shared_ptr<OpenSocket> socket) {
   mailbox_.post([this, id, open = std::move(socket)] {
     if (Connection* const connection = find(id)) connection->start(open);
+  });
+}
+
+void SocketSet::acknowledge_input() {
+  next_acknowledgement_ = TimePoint::max();
+  std::erase_if(unanswered_, [this](std::uint64_t id) {
+    Connection* const connection = find(id);
+    const TimePoint next =
+        connection == nullptr ? TimePoint::max() : connection->acknowledge_input();
+    next_acknowledgement_ = std::min(next_acknowledgement_, next);
+    return next == TimePoint::max();
   });
 }
 

@@ -9,6 +9,7 @@
 #include <string>
 #include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "common/base/clock.h"
 #include "common/tcp_server/socket.h"
@@ -49,6 +50,12 @@ class SocketSet {
   void poll(TimePoint now);
   /// Returns true if the loop must call poll() without sleeping.
   bool has_pending_work() const { return !ready_.empty(); }
+  /// Sends the TCP acknowledgement for input that has got no answer. The kernel would delay it by
+  /// 40 ms, during which Nagle's algorithm holds back the client's next packet. Call it after the
+  /// writes of a loop iteration.
+  void acknowledge_input();
+  /// Returns when poll() and acknowledge_input() must be called next.
+  TimePoint next_timer() const { return next_acknowledgement_; }
 
  private:
   class Connection;
@@ -64,6 +71,8 @@ class SocketSet {
   std::unordered_map<int, Connection*> by_descriptor_;
   std::deque<std::uint64_t> ready_;
   std::deque<std::pair<TimePoint, std::uint64_t>> lingering_;  // by deadline
+  std::vector<std::uint64_t> unanswered_;  // connections that may need acknowledge_input()
+  TimePoint next_acknowledgement_ = TimePoint::max();
   std::string scratch_;  // for reads, so that an idle connection needs no buffer of its own
   std::array<std::string_view, SocketIo::kMaxPieces> pieces_;  // scratch space for writes
 };
