@@ -27,6 +27,11 @@ shards: 32
 # Unit: bytes. From 64MiB to 16TiB. Default: 512MiB.
 memory_limit: 512MiB
 
+# Lets a thread poll for up to 100 microseconds instead of sleeping, while a client sends each
+# request as soon as it has the previous answer.
+# Unit: true or false. Default: true.
+busy_polling: true
+
 # When a publish to a durable queue is confirmed. 'sync' confirms after fsync. {interval_ms: N}
 # confirms after the write, which survives a process crash but not a power loss. A queue can
 # override this with x-durability.

@@ -1,4 +1,5 @@
 #include "common/process/cached_pid.h"
+#include "common/service/polling_epoll_wait.h"
 #include "node/program.h"
 
 int main(int argc, char** argv) {

@@ -10,6 +10,7 @@
 #include "common/process/logging.h"
 #include "common/process/program_error.h"
 #include "common/proto_helpers/protobuf_setup.h"
+#include "common/service/polling_epoll_wait.h"
 #include "common/service/service_loop.h"
 #include "router/router_process.h"
 

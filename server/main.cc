@@ -11,6 +11,7 @@
 #include "common/process/descriptor_limit.h"
 #include "common/process/program_error.h"
 #include "common/proto_helpers/protobuf_setup.h"
+#include "common/service/polling_epoll_wait.h"
 #include "common/service/service_loop.h"
 #include "node/program.h"
 #include "node/startup_signal_guard.h"

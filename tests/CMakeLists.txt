@@ -58,7 +58,7 @@ function(segue_tests name)
   endif()
 endfunction()
 
-segue_tests(common LIBRARIES segue_http_server)
+segue_tests(common LIBRARIES segue_http_server segue_service)
 segue_tests(storage LIBRARIES segue_common segue_embedded_queue OPTIMIZE)
 segue_tests(node LIBRARIES segue_node_core)
 segue_tests(router LIBRARIES segue_router_core)

@@ -255,6 +255,7 @@ struct ClusterConfig {
   LimitsConfig limits;
   TimeoutsConfig timeouts;
   std::uint64_t memory_limit = 512ull << 20;
+  bool busy_polling = true;
   SecurityConfig security;
   TlsConfig tls;
   HttpConfig http;

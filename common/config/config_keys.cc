@@ -45,6 +45,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Memory limit of each node process (MEMORY in `segue status`). 'auto' uses 80 % of the "
      "cgroup's limit, and is the default in the container image.",
      SEGUE_FIELD(memory_limit)},
+    {"busy_polling", kBoolean, false, "true", kNone, kNone, "",
+     "Lets a thread poll for up to 100 microseconds instead of sleeping, while a client sends each "
+     "request as soon as it has the previous answer.",
+     SEGUE_FIELD(busy_polling)},
     {"durability", kChoice, false, "sync", kNone, kNone, "sync",
      "When a publish to a durable queue is confirmed. 'sync' confirms after fsync. {interval_ms: "
      "N} confirms after the write, which survives a process crash but not a power loss. A queue "

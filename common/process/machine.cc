@@ -21,12 +21,16 @@ std::string machine_name() {
   return fmt::format("{}/{}", boot, pids.st_ino);
 }
 
-int usable_cores() {
+int allowed_cores() {
   cpu_set_t allowed;
   // The call fails if the machine has more cores than fit in the set.
-  int cores = ::sched_getaffinity(0, sizeof allowed, &allowed) == 0
-                  ? CPU_COUNT(&allowed)
-                  : static_cast<int>(std::thread::hardware_concurrency());
+  return ::sched_getaffinity(0, sizeof allowed, &allowed) == 0
+             ? CPU_COUNT(&allowed)
+             : static_cast<int>(std::thread::hardware_concurrency());
+}
+
+int usable_cores() {
+  int cores = allowed_cores();
   if (const std::optional<double> quota = cgroup_cpu_limit(); quota && *quota < cores) {
     cores = static_cast<int>(std::ceil(*quota));
   }

@@ -4,6 +4,9 @@
 #include <functional>
 
 #include "common/config/startup_record.h"
+#include "common/process/cgroup.h"
+#include "common/process/machine.h"
+#include "common/service/busy_polling.h"
 
 namespace segue {
 namespace {
@@ -34,6 +37,7 @@ ServiceLoop::ServiceLoop(ServerRole role, const ServerArguments& arguments, Clus
       reloader_(role, arguments, config, log_) {
   StartupRecord::publish(arguments, config);
   configure_allocator(process_.memory_limit);
+  set_busy_polling(config.busy_polling && has_cpu_for_polling(allowed_cores(), cgroup_cpu_limit()));
   poller_.add_fd(mailbox_.fd());
   configure_exporter(config);
 }
