@@ -9,6 +9,7 @@
 
 #include <algorithm>
 
+#include "common/tcp_server/acknowledgement_timer.h"
 #include "common/tcp_server/websocket.h"
 
 namespace segue::tcp {
@@ -26,10 +27,6 @@ constexpr std::size_t kLastInputBytes = 64 << 10;
 // for a client that does not read, which looks like progress.
 constexpr int kMaxUnsentBytes = 256 << 10;
 constexpr std::chrono::seconds kCloseLinger{2};
-// How long input waits for an answer, which carries the TCP acknowledgement without a system call.
-constexpr std::chrono::milliseconds kAnswerWait{1};
-// Once that wait has been in vain, this many acknowledgements of the connection skip it.
-constexpr int kPromptAcknowledgements = 32;
 
 }  // namespace
 
@@ -131,15 +128,14 @@ class SocketSet::Connection final : public Socket {
   /// Acknowledges the unanswered input if that is due. Returns when to call this again, or
   /// TimePoint::max() if nothing is left to acknowledge.
   TimePoint acknowledge_input() {
-    if (acknowledge_at_ <= set_.now_) {
+    if (acknowledgement_.due() <= set_.now_) {
       const int on = 1;
       // After a failure, the kernel acknowledges later.
       if (!ended_) ::setsockopt(socket_->descriptor(), IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on);
-      prompt_left_ = prompt_left_ > 0 ? prompt_left_ - 1 : kPromptAcknowledgements;
-      acknowledge_at_ = TimePoint::max();
+      acknowledgement_.on_acknowledged(set_.now_);
     }
-    is_in_unanswered_ = acknowledge_at_ != TimePoint::max();
-    return acknowledge_at_;
+    is_in_unanswered_ = acknowledgement_.due() != TimePoint::max();
+    return acknowledgement_.due();
   }
 
   /// Reads and writes once. Returns the number of bytes. Destroys this object if it has ended.
@@ -197,10 +193,8 @@ class SocketSet::Connection final : public Socket {
     before_read_ = done.next;
     received_ += done.bytes;
     if (done.bytes > 0) {
-      if (std::exchange(has_written_, false)) {
-        acknowledge_at_ = prompt_left_ > 0 ? set_.now_ : set_.now_ + kAnswerWait;
-        if (!std::exchange(is_in_unanswered_, true)) set_.unanswered_.push_back(id_);
-      }
+      acknowledgement_.on_input(set_.now_);
+      if (!std::exchange(is_in_unanswered_, true)) set_.unanswered_.push_back(id_);
       const std::string_view data(set_.scratch_.data(), done.bytes);
       if (!closing_) emit({.type = Type::kData, .id = id_, .borrowed = data});
     } else if (done.next == Next::kEnded) {
@@ -236,10 +230,7 @@ class SocketSet::Connection final : public Socket {
         schedule();
         return total;
       }
-      if (bytes > 0) {
-        has_written_ = true;
-        acknowledge_at_ = TimePoint::max();
-      }
+      if (bytes > 0) acknowledgement_.on_output(set_.now_);
       total += bytes;
       output_.pop(bytes);
       before_write_ = next == Next::kReadable ? next : Next::kWritable;
@@ -261,10 +252,7 @@ class SocketSet::Connection final : public Socket {
   Next before_write_ = Next::kWritable;
   std::uint32_t interest_ = 0;
   std::uint32_t ready_events_ = 0;
-  TimePoint acknowledge_at_ = TimePoint::max();
-  int prompt_left_ = 0;  // see kPromptAcknowledgements
-  // The kernel starts to delay acknowledgements only with a write, such as a TLS handshake's.
-  bool has_written_ = true;
+  AcknowledgementTimer acknowledgement_;
   bool is_in_unanswered_ = false;
   bool scheduled_ = false;
   bool closing_ = false;

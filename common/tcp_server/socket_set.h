@@ -50,8 +50,7 @@ class SocketSet {
   void poll(TimePoint now);
   /// Returns true if the loop must call poll() without sleeping.
   bool has_pending_work() const { return !ready_.empty(); }
-  /// Sends the TCP acknowledgement for input that has got no answer. The kernel would delay it by
-  /// 40 ms, during which Nagle's algorithm holds back the client's next packet. Call it after the
+  /// Sends the TCP acknowledgements that are due; see AcknowledgementTimer. Call it after the
   /// writes of a loop iteration.
   void acknowledge_input();
   /// Returns when poll() and acknowledge_input() must be called next.

@@ -89,16 +89,11 @@ TEST_F(TcpAcknowledgements, AnAnswerCarriesTheAcknowledgement) {
   }
 }
 
-TEST_F(TcpAcknowledgements, InputWithoutAnAnswerIsAcknowledgedAfterAMillisecondAndThenAtOnce) {
+TEST_F(TcpAcknowledgements, InputWithoutAnAnswerIsAcknowledgedAfterAMillisecond) {
   receive_input();
   ASSERT_TRUE(waits());
   EXPECT_EQ(sockets().next_timer(), now_ + std::chrono::milliseconds(1));
   sockets().poll(now_ = sockets().next_timer());
-  EXPECT_FALSE(waits());
-  EXPECT_TRUE(acknowledges_promptly());
-
-  answer();
-  receive_input();
   EXPECT_FALSE(waits());
   EXPECT_TRUE(acknowledges_promptly());
 }
