@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <span>
 #include <utility>
 
 namespace segue::router::api {
@@ -25,12 +26,43 @@ const JsonValue* find_path(const JsonValue& object, std::string_view path) {
   return value;
 }
 
+/// Returns the end of the member that starts at `at` in an object from a JsonWriter.
+std::size_t member_end(std::string_view object, std::size_t at) {
+  for (int depth = 0; at < object.size(); ++at) {
+    const char next = object[at];
+    if (next == '"') {
+      for (++at; at < object.size() && object[at] != '"'; ++at) at += object[at] == '\\' ? 1 : 0;
+    } else if (next == '{' || next == '[') {
+      ++depth;
+    } else if (next == '}' || next == ']' ? depth-- == 0 : next == ',' && depth == 0) {
+      break;
+    }
+  }
+  return at;
+}
+
+/// Returns an object with only the members of `row` in which the dotted `paths` start. Parsing the
+/// entire row would take longer than writing it did.
+std::string members_of(std::string_view row, std::span<const std::string> paths) {
+  std::string object = "{";
+  for (std::size_t at = 1, end = 0; at + 1 < row.size(); at = end + 1) {
+    end = member_end(row, at);
+    const std::string_view name = row.substr(at + 1, row.find('"', at + 1) - at - 1);
+    const auto starts_here = [name](std::string_view path) {
+      return path.starts_with(name) && (path.size() == name.size() || path[name.size()] == '.');
+    };
+    if (std::ranges::any_of(paths, starts_here))
+      object.append(object.size() > 1 ? "," : "").append(row.substr(at, end - at));
+  }
+  return object + '}';
+}
+
 /// Orders numbers and booleans by value, and strings as text.
 using SortKey = std::pair<double, std::string>;
 
 SortKey sort_key(const std::string& row, const std::string& path) {
   if (path.empty()) return {};
-  const auto object = JsonValue::parse(row, nullptr, false);
+  const auto object = JsonValue::parse(members_of(row, {&path, 1}), nullptr, false);
   const JsonValue* const value = find_path(object, path);
   if (value == nullptr) return {};
   if (value->is_number()) return {value->get<double>(), ""};
@@ -86,6 +118,9 @@ Result<bool> ListOptions::matches(std::string_view name) {
 
 std::string ListOptions::project(std::string row) const {
   if (columns_.empty()) return row;
+  row = members_of(row, columns_);
+  const auto is_nested = [](const std::string& column) { return column.find('.') != column.npos; };
+  if (std::ranges::none_of(columns_, is_nested)) return row;
   const auto object = JsonValue::parse(row, nullptr, false);
   JsonValue projected = JsonValue::object();
   for (const std::string& column : columns_) {

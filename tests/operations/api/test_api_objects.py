@@ -115,6 +115,17 @@ def test_vhosts_users_and_permissions_survive_a_restart(cluster):
         cluster.api("DELETE", path, status=404)
 
 
+def test_columns_are_those_of_the_full_object_whatever_its_texts_contain(cluster):
+    awkward = 'a\\\\",{"durable":[1,\\'
+    arguments = {"x-dead-letter-exchange": awkward, "x-max-length": 5}
+    cluster.api("POST", "definitions", {"queues": [{"name": awkward, "vhost": "/", "arguments": arguments}]}, 204)
+    full = cluster.get("queues")[0]
+    for names in (["name"], ["arguments", "durable", "vhost"], list(full)):
+        assert cluster.get("queues?columns=nam,unknown," + ",".join(names))[0].keys() == set(names)
+    assert cluster.get("queues?columns=name,arguments") == [{"name": awkward, "arguments": full["arguments"]}]
+    assert cluster.get("queues?columns=arguments.x-max-length") == [{"arguments": {"x-max-length": 5}}]
+
+
 def test_lists_filter_sort_page_and_select_columns(cluster):
     cluster.api("PUT", "vhosts/b")
     queues = [{"name": f"q{i:04}", "vhost": "/b"[i % 2]} for i in range(2500)]
