@@ -11,11 +11,15 @@ usage: ./dev bench BENCHMARK [OPTION...] [--save]
 
   rabbitmq            compare one process and three replicas with RabbitMQ
   separate-processes  compare a separate router and node with one process and with RabbitMQ
+  placement           compare replicas with and without encryption with RabbitMQ, whose clients use other nodes
+  mosquitto           compare MQTT with Mosquitto
+  python              compare the Python client with pika
   encryption          the cost of CURVE
   queues              the memory and recovery time of 100,000 queues
   moves               the pause and speed of a shard move
   scaling             throughput with 1 to 8 nodes under CPU quotas; needs root
   sizing              CPU time per message, and the cost of large clusters
+  garbage             confirm times during garbage collection
   churn               disk use under random acknowledgements
   mqtt, mqtt-tls      the memory of idle MQTT devices
   instructions        compare the instructions per message with those of another build
@@ -42,17 +46,22 @@ case ${1:---help} in
     build_with_peer_load segue_programs
     exec "${python[@]}" tests/bench/instructions.py "${@:2}"
     ;;
-  rabbitmq | separate-processes)
+  rabbitmq | separate-processes | placement)
     scripts/deps.sh --quiet build etcd
     build_with_peer_load segue_programs
     driver=("${python[@]}" tests/bench/peers.py)
+    ;;
+  mosquitto | python)
+    scripts/deps.sh --quiet build test
+    build release segue_programs
+    driver=("${python[@]}" tests/bench/clients.py)
     ;;
   mqtt | mqtt-tls)
     scripts/deps.sh --quiet build test
     build release segue_programs
     driver=("${python[@]}" tests/bench/mqtt.py)
     ;;
-  encryption | queues | moves | scaling | sizing | churn)
+  encryption | queues | moves | scaling | sizing | garbage | churn)
     scripts/deps.sh --quiet build
     build release segue_programs broker_matrix
     driver=(build/release/bin/broker_matrix)

@@ -40,6 +40,9 @@ constexpr Benchmark kBenchmarks[] = {
     {"sizing", measure_sizing, 0,
      "CPU time to publish, deliver and acknowledge a message over TCP.\nThen the cost of links and "
      "catalog changes in clusters with 1,024 shards."},
+    {"garbage", measure_garbage, 1'000'000,
+     "Confirm times at half the maximum throughput, until garbage collection (GC) has compacted "
+     "another queue.\nThat queue has {0} messages of 1 KiB, two thirds of them acknowledged."},
     {"churn", measure_churn, 200'000,
      "Disk use during {2} min at full load, while a consumer holds {0} messages and acknowledges "
      "them in random order.\nThe bound is twice the live bytes plus 4 MiB."},

@@ -43,6 +43,8 @@ rate=0         if not 0, publish this many messages a second and report the conf
 messages=0     if not 0, end the run after this many messages
 ids=0          if 1, give each message a unique id
 headers=0      if 1, give each message three application headers
+publisher_port=0, consumer_port=0
+               if not 0, the ports of the AMQP applications; callers count as publishers
 )";
 
 template <typename Number>
@@ -73,7 +75,9 @@ void apply_setting(Workload& workload, std::string_view setting) {
                                {"window", &workload.window},
                                {"prefetch", &workload.prefetch},
                                {"rate", &workload.rate},
-                               {"messages", &workload.messages}}) {
+                               {"messages", &workload.messages},
+                               {"publisher_port", &workload.publisher_port},
+                               {"consumer_port", &workload.consumer_port}}) {
     if (name != known) continue;
     *number = parse_setting<std::size_t>(value);
     return;

@@ -51,6 +51,7 @@ WORKLOADS = {
     "workers-100": Workload("100 workers, prefetch 1", "workers", "prefetch=1 messages=200000 connections=100"),
     "get": Workload("basic.get", "gets", "messages=150000"),
     "connect": Workload("a connection per request", "connects", "connections=4"),
+    "steady-2000": Workload("2,000 messages/s", "tasks", "prefetch=200 rate=2000"),
     "steady-200": Workload("200 messages/s", "tasks", "prefetch=200 rate=200"),
 }
 # The other modes imitate AMQP applications.
@@ -61,23 +62,25 @@ COMPARISONS = {
     "rabbitmq": ("headline,work-queue,confirm-each-1,rpc-1,rpc-own-queue,broadcast-20,broadcast-20-large,large,"
                  "prefetch-1", "single-native,single,classic,replicated-native,replicated,classic3,quorum3"),
     "separate-processes": ("workers-1,get", "single,separate,classic"),
+    "placement": ("rpc-own-queue,broadcast-20-large,large", "replicated,replicated-plain,classic3,classic3-apart"),
 }
 
 
 class Server(NamedTuple):
     address: object  # a port or an AMQP URL
     rabbitmq_version: str = ""
+    apart: tuple = ()  # the arguments of peer_load that connect publishers and consumers to two other nodes
 
 
 # Each of the following context managers runs a server, and yields its Server.
 
 
 @contextlib.contextmanager
-def run_segue(options, directory, amqp=False, kind=Cluster, replicas=None):
+def run_segue(options, directory, amqp=False, kind=Cluster, replicas=None, encrypted=True):
     # Clients use TCP. A single node is reached over a Unix socket, as with `segue up`. Replicas are linked as with
     # `segue cluster init`: over TCP, and encrypted.
     with running_cluster(directory, kind, nodes=replicas or 1, replicas=replicas, production_defaults=True,
-                         host="127.0.0.1" if replicas else None, encrypted=bool(replicas),
+                         host="127.0.0.1" if replicas else None, encrypted=encrypted and bool(replicas),
                          router={"endpoint": f"tcp://127.0.0.1:{reserve_port()}"}) as cluster:
         address = cluster.address(listener="amqp") if amqp else cluster.endpoint()
         yield Server(address.rpartition(":")[2])
@@ -90,7 +93,8 @@ def run_rabbitmq(options, directory, nodes=1):
     directory /= f"rabbitmq-{nodes}"
     directory.mkdir()
     with RabbitMq(options.rabbitmq_server.absolute(), directory, nodes) as cluster:
-        yield Server(cluster.ports[0], rabbitmq_version(cluster.ports[0]))
+        apart = tuple(f"{role}_port={port}" for role, port in zip(("publisher", "consumer"), cluster.ports[1:]))
+        yield Server(cluster.ports[0], rabbitmq_version(cluster.ports[0]), apart)
 
 
 def run_rabbitmq_cluster(options, directory):
@@ -106,6 +110,7 @@ class Broker(NamedTuple):
     title: str
     run: object
     adapter: str = "classic"  # the first argument of peer_load
+    is_apart: bool = False
 
 
 BROKERS = {
@@ -114,8 +119,11 @@ BROKERS = {
     "separate": Broker("Segue, separate router and node", partial(run_segue, amqp=True)),
     "replicated-native": Broker("Segue, three replicas, native", partial(run_segue, replicas=3), "segue"),
     "replicated": Broker("Segue, three replicas", partial(run_segue, amqp=True, replicas=3)),
+    "replicated-plain": Broker("Segue, three replicas, unencrypted",
+                               partial(run_segue, amqp=True, replicas=3, encrypted=False)),
     "classic": Broker("RabbitMQ, one node", run_rabbitmq),
     "classic3": Broker("RabbitMQ, classic queues on three nodes", run_rabbitmq_cluster),
+    "classic3-apart": Broker("RabbitMQ, classic queues, clients on other nodes", run_rabbitmq_cluster, is_apart=True),
     "quorum3": Broker("RabbitMQ, quorum queues on three nodes", run_rabbitmq_cluster, "quorum"),
 }
 
@@ -131,7 +139,8 @@ def measure(options, broker, server, workload):
 
     def drive(mode):
         command = ["timeout", "--verbose", str(options.seconds + SETUP_TIMEOUT), BIN / "peer_load", broker.adapter,
-                   str(server.address), mode, f"seconds={options.seconds}", *workload.settings.split()]
+                   str(server.address), mode, f"seconds={options.seconds}", *workload.settings.split(),
+                   *(server.apart if broker.is_apart else ())]
         return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
 
     # Data that the previous broker has not synced would otherwise be written during this run.

@@ -33,6 +33,7 @@ Status measure_queues(const BenchmarkOptions& options, Results& results);
 Status measure_moves(const BenchmarkOptions& options, Results& results);
 Status measure_scaling(const BenchmarkOptions& options, Results& results);
 Status measure_sizing(const BenchmarkOptions& options, Results& results);
+Status measure_garbage(const BenchmarkOptions& options, Results& results);
 Status measure_churn(const BenchmarkOptions& options, Results& results);
 
 }  // namespace segue::bench

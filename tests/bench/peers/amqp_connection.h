@@ -25,9 +25,13 @@ inline int check_amqp(int status, const std::string& action) {
 /// A connection with one open channel.
 class AmqpConnection {
  public:
-  explicit AmqpConnection(const Workload& workload) : state_(amqp_new_connection()) {
+  /// A `port` of 0 selects the workload's.
+  explicit AmqpConnection(const Workload& workload, std::size_t port = 0)
+      : state_(amqp_new_connection()) {
     amqp_socket_t* const socket = amqp_tcp_socket_new(state_);
-    check_amqp(amqp_socket_open(socket, workload.host.c_str(), workload.port), "connect");
+    check_amqp(amqp_socket_open(socket, workload.host.c_str(),
+                                port != 0 ? static_cast<int>(port) : workload.port),
+               "connect");
     const auto reply =
         amqp_login(state_, workload.vhost.c_str(), 0, kAmqpFrameBytes, 0, AMQP_SASL_METHOD_PLAIN,
                    workload.user.c_str(), workload.password.c_str());

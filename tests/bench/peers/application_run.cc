@@ -173,7 +173,7 @@ void ApplicationRun::start_threads(std::size_t count, std::function<void()> body
 }
 
 void ApplicationRun::call(bool has_reply_queue) {
-  Application caller(workload_);
+  Application caller(workload_, workload_.publisher_port);
   const std::string reply_to =
       has_reply_queue ? caller.declare_temporary_queue() : std::string(kDirectReplyTo);
   caller.consume(reply_to, 0);
@@ -185,7 +185,7 @@ void ApplicationRun::call(bool has_reply_queue) {
 }
 
 void ApplicationRun::answer() {
-  Application responder(workload_);
+  Application responder(workload_, workload_.consumer_port);
   responder.consume(queue_name(0), workload_.prefetch);
   while (const auto request = responder.next(stopping_)) {
     responder.publish(request->reply_to, body_, AMQP_DELIVERY_NONPERSISTENT);
@@ -194,7 +194,7 @@ void ApplicationRun::answer() {
 }
 
 void ApplicationRun::publish() {
-  Application publisher(workload_);
+  Application publisher(workload_, workload_.publisher_port);
   publisher.select_confirms();
   while (!stopping_) {
     if (publisher.unconfirmed() >= workload_.window || published_ > completed_ + kMaxLead) {
@@ -207,7 +207,7 @@ void ApplicationRun::publish() {
 }
 
 void ApplicationRun::publish_steadily() {
-  Application publisher(workload_);
+  Application publisher(workload_, workload_.publisher_port);
   publisher.select_confirms();
   const auto began = Clock::now();
   const auto due = [&](std::uint64_t number) {
@@ -229,13 +229,13 @@ void ApplicationRun::publish_steadily() {
 }
 
 void ApplicationRun::work() {
-  Application worker(workload_);
+  Application worker(workload_, workload_.consumer_port);
   worker.consume(queue_name(0), workload_.prefetch);
   for (; const auto task = worker.next(stopping_); ++completed_) worker.ack(task->tag);
 }
 
 void ApplicationRun::notify() {
-  Application publisher(workload_);
+  Application publisher(workload_, workload_.publisher_port);
   while (!stopping_) {
     if (published_ > completed_ + kMaxLead) {
       std::this_thread::sleep_for(std::chrono::microseconds(500));
@@ -247,13 +247,13 @@ void ApplicationRun::notify() {
 }
 
 void ApplicationRun::listen() {
-  Application listener(workload_);
+  Application listener(workload_, workload_.consumer_port);
   listener.consume(queue_name(0), 0);
   while (listener.next(stopping_)) ++completed_;
 }
 
 void ApplicationRun::broadcast() {
-  Application publisher(workload_);
+  Application publisher(workload_, workload_.publisher_port);
   const std::uint64_t max_lead = std::min(kMaxLead, kMaxBroadcastLeadBytes / workload_.size);
   while (!stopping_) {
     if (published_ > completed_ + max_lead) {
@@ -266,7 +266,7 @@ void ApplicationRun::broadcast() {
 }
 
 void ApplicationRun::subscribe() {
-  Application subscriber(workload_);
+  Application subscriber(workload_, workload_.consumer_port);
   const std::string queue = subscriber.declare_temporary_queue();
   amqp_queue_bind(subscriber.get(), kAmqpChannel, amqp_view(queue), amqp_view(kBroadcastExchange),
                   amqp_view(kBroadcastKey), amqp_empty_table);
@@ -277,7 +277,7 @@ void ApplicationRun::subscribe() {
 }
 
 void ApplicationRun::get() {
-  Application worker(workload_);
+  Application worker(workload_, workload_.consumer_port);
   for (; !stopping_; ++completed_) {
     const auto reply =
         amqp_basic_get(worker.get(), kAmqpChannel, amqp_view(queue_name(0)), /*no_ack=*/0);
@@ -296,7 +296,7 @@ void ApplicationRun::get() {
 
 void ApplicationRun::reconnect() {
   for (int i = 0; i < kMaxConnectionsPerThread && !stopping_; ++i, ++completed_) {
-    Application client(workload_);
+    Application client(workload_, workload_.publisher_port);
     client.select_confirms();
     amqp_queue_declare(client.get(), kAmqpChannel, amqp_view(queue_name(0)), /*passive=*/1, 0, 0, 0,
                        amqp_empty_table);

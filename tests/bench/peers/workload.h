@@ -23,6 +23,8 @@ struct Workload {
   std::size_t prefetch = 1000;
   std::size_t rate = 0;
   std::size_t messages = 0;
+  std::size_t publisher_port = 0;
+  std::size_t consumer_port = 0;
   bool ids = false;
   bool headers = false;
 };
