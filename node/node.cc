@@ -271,6 +271,7 @@ void Node::assemble() {
   dispatch_ = std::make_unique<PeerDispatch>(PeerDispatch::Parts{
       memory_, *catalog_, *placement_, *replicator_, *history_, links_, fences_});
   links_.set_handler(*dispatch_);
+  links_.count_bodies_in(memory_.account());
   links_.set_catalog(catalog_->position(), clock_.now());
   connect_dead_letters();
   reactor_ = std::make_unique<Reactor>(
@@ -402,6 +403,7 @@ LinkServer::Options Node::link_options() const {
                std::max(MemoryShares{self_.memory_limit}.publish_window_bytes(),
                         config.limits.max_message_bytes));
   options.deferred_bytes = 2 * options.publish_window_bytes;
+  options.remembered_body_bytes = remembered_body_bytes(self_.memory_limit);
   options.pid = static_cast<std::uint32_t>(::getpid());
   options.machine = machine_name();
   return options;

@@ -19,6 +19,7 @@ NodeLink::Options link_options(const ClusterConfig& config, const RouterConfig& 
   options.hello.set_id(self.id);
   options.hello.set_endpoint(self.endpoint);
   options.hello.set_memory_limit(self.memory_limit);
+  options.hello.set_remembered_body_bytes(remembered_body_bytes(self.memory_limit));
   options.hello.set_incarnation(incarnation);
   options.heartbeat = config.timeouts.link_heartbeat;
   options.reconnect_min = config.timeouts.reconnect_min;

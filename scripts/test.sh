@@ -33,7 +33,7 @@ Phases of ./dev soak:
   faults      inject 200 random faults into replicated clusters of real processes, and more under MQTT clients
   tenants     run expensive but legal topologies and traffic beside a second tenant
   mqtt        compare many long random MQTT sessions with Mosquitto
-  upgrade     upgrade a replicated cluster from an earlier commit, one process at a time and under load
+  upgrade     upgrade a replicated cluster from commit 3c5a916f under load, as the changelog describes
   endurance   run mixed traffic for two hours, and check that resource use and latency level off
   model-soak  check the Spin models of replication within larger bounds
   asan        run every test under AddressSanitizer and UndefinedBehaviorSanitizer
@@ -234,11 +234,11 @@ phase_mqtt() {
 }
 
 phase_upgrade() {
-  local old=2470e258 # the oldest commit whose routers and nodes must work with the current ones
+  local old=3c5a916f # has the previous cluster protocol
   step 'build programs' build release segue_programs &&
     step "build $old" scripts/build_commit.sh "$old" &&
     SEGUE_OLD_BIN=$PWD/build/$old/bin step upgrade /usr/bin/python3 -B -m pytest -q -p no:cacheprovider \
-      tests/operations/clustering/rolling_upgrade.py
+      tests/operations/clustering/upgrade.py
 }
 
 phase_endurance() {

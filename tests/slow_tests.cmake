@@ -34,6 +34,7 @@ set(slow_semantics
 set(slow_simulation
   */CrashAtEachStep.*
   */SlowNode.*
+  UnloggedSimulation.*
   CatchUpScenario.*
   FullDiskScenario.*
   MqttSimulation.Qos2IsExactlyOnceAndInOrder

@@ -20,6 +20,7 @@
 #include "cli/setup/etcd_filter.h"
 #include "cli/setup/etcd_member.h"
 #include "cli/setup/machine.h"
+#include "cli/setup/node_probes.h"
 #include "cli/setup/running_servers.h"
 #include "cli/setup/setup_files.h"
 #include "cli/terminal/exit_codes.h"
@@ -33,7 +34,6 @@
 #include "common/text/number_format.h"
 #include "common/text/shell_words.h"
 #include "common/zmq/cluster_protocol.h"
-#include "common/zmq/node_probe.h"
 
 namespace segue::cli {
 
@@ -325,32 +325,19 @@ class Doctor {
   /// Shakes hands with every node, as a router would, and checks what the nodes reply.
   void check_peers() {
     if (!cluster_keys_) return;
-    ZmqContext context;
-    Poller poller;
-    const LinkConnector connect = [&](const std::string& endpoint) {
-      return std::make_unique<ZmqLinkTransport>(context, poller, endpoint, ZmqSocket::Options(),
-                                                &*cluster_keys_);
-    };
     std::map<std::string, std::string> versions;  // by member
     std::map<std::string, v1::NodeState> states;  // of the nodes that answer
     std::map<std::string, std::string> silent;    // why each of the others cannot be reached
-    for (const NodeConfig& node : config_.nodes) {
-      NodeLink::Options options{node.id, node.endpoint, {}};
-      options.hello.set_protocol_version(kClusterProtocolVersion);
-      options.hello.set_cluster(config_.cluster);
-      options.hello.set_id("doctor");
-      NodeProbe probe(options, connect, SystemClock().now());
-      std::optional<Result<v1::PeerHelloOk>> reply;
-      while (!(reply = probe.poll(SystemClock().now()))) poller.wait(std::chrono::milliseconds(10));
-      if (!probe.node_version().empty()) versions[node.id] = probe.node_version();
-      if (*reply) {
-        const v1::NodeState& state = states[node.id] = (*reply)->state();
+    for (const ProbedNode& node : probe_nodes(config_, *cluster_keys_)) {
+      if (!node.version.empty()) versions[node.id] = node.version;
+      if (node.reply) {
+        const v1::NodeState& state = states[node.id] = node.reply->state();
         versions.insert(state.router_versions().begin(), state.router_versions().end());
         check_clock(node.id, state.wall_ms() - SystemClock().wall_ms());
-      } else if (reply->status().code() == Code::kShardUnavailable) {
-        silent[node.id] = reply->status().message();
-      } else {
-        problem("peers", reply->status().message(),
+      } else if (node.reply.status().code() == Code::kShardUnavailable) {
+        silent[node.id] = node.reply.status().message();
+      } else if (!has_other_protocol(node.version)) {
+        problem("peers", node.reply.status().message(),
                 "give all machines the same cluster key and configuration");
       }
     }
@@ -367,7 +354,9 @@ class Doctor {
       if (version == member_version()) continue;
       problem("versions",
               fmt::format("{} runs {}, but this machine has {}", id, version, member_version()),
-              "install the same package everywhere, and restart one machine's services at a time");
+              has_other_protocol(version) ? kRestartTogetherAdvice
+                                          : "install the same package everywhere, and restart one "
+                                            "machine's services at a time");
     }
     if (!versions.empty()) finish("versions", member_version());
   }

@@ -13,12 +13,15 @@
 #include "cli/setup/etcd_filter.h"
 #include "cli/setup/etcd_member.h"
 #include "cli/setup/machine.h"
+#include "cli/setup/node_probes.h"
 #include "cli/setup/running_servers.h"
 #include "cli/setup/setup_files.h"
 #include "cli/terminal/exit_codes.h"
 #include "client/operator_calls.h"
 #include "common/base/utf8.h"
+#include "common/config/config_security.h"
 #include "common/process/regular_file.h"
+#include "common/zmq/cluster_protocol.h"
 #include "segue/client.h"
 
 namespace segue::cli {
@@ -69,7 +72,7 @@ class Installer {
     const Result<Bundle> last = Bundle::read(installed_path(kInstalledBundle));
     takes_over_ = !last || last->node != bundle_.node ||
                   last->file(kAuthorityFile) != bundle_.file(kAuthorityFile);
-    if (takes_over_) SEGUE_RETURN_IF_ERROR(plan_takeover(last.is_ok()));
+    SEGUE_RETURN_IF_ERROR(takes_over_ ? plan_takeover(last.is_ok()) : check_protocols());
     if (has_etcd() && has_etcd_filter() && !bundle_.files.contains(kEtcdNetworksFile)) {
       warnings_.emplace_back(
           "this bundle lets every network reach etcd again. To keep the restriction, run `segue "
@@ -143,6 +146,20 @@ class Installer {
     if (has_etcd()) ports.insert(ports.end(), {kEtcdClientPort, kEtcdPeerPort});
     for (const std::string& port : ports)
       SEGUE_RETURN_IF_ERROR(check_port(port, user_.uid).status());
+    return {};
+  }
+
+  /// Refuses to go on if a restart of this machine alone would split the cluster.
+  Status check_protocols() const {
+    SecurityConfig security = config_.security;
+    // Without the keys, no node would answer. The installation is about to replace them.
+    if (!load_cluster_keys(security)) return {};
+    for (const ProbedNode& node : probe_nodes(config_, security.cluster_keys)) {
+      if (!has_other_protocol(node.version)) continue;
+      return {Code::kPreconditionFailed,
+              fmt::format("node {} runs {}, which cannot work with this machine's {}; {}", node.id,
+                          printable(node.version), member_version(), kRestartTogetherAdvice)};
+    }
     return {};
   }
 

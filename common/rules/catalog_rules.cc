@@ -252,13 +252,18 @@ void define_internal_queue(v1::QueueDefinition& queue) {
   arguments[std::string(kKeySource.name)].set_string_value("routing-key");
 }
 
-ShardId shard_for_new_queue(const CatalogState& state, const v1::QueueDefinition& queue) {
-  const auto hash_onto = [&queue](std::size_t count) {
-    return shard_of(queue.vhost(), queue.name(), static_cast<std::uint16_t>(count));
-  };
-  if (!queue.exclusive()) return hash_onto(state.shard_count());
+/// Keeps the exclusive queues of one router on one shard, so that a broadcast to them crosses one
+/// link. The routers take the nodes in turn.
+ShardId shard_for_new_queue(const CatalogState& state, const v1::QueueDefinition& queue,
+                            const std::string& router) {
+  if (!queue.exclusive()) return shard_of(queue.vhost(), queue.name(), state.shard_count());
   const std::vector<ShardId>& shards = state.exclusive_queue_shards();
-  return shards[hash_onto(shards.size()).value];
+  const auto& routers = state.routers().endpoints();
+  if (routers.count(router) == 0)
+    return shards[shard_of("", router, static_cast<std::uint16_t>(shards.size())).value];
+  const auto is_earlier = [&](const auto& other) { return other.first < router; };
+  const auto earlier = std::count_if(routers.begin(), routers.end(), is_earlier);
+  return shards[static_cast<std::size_t>(earlier) % shards.size()];
 }
 
 /// Updates the arguments of `decision.queue`, unless they are the same.
@@ -457,7 +462,7 @@ Status CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQ
                   fmt::format("the cluster has used up its {} queue numbers", kQueueIdLimit));
   }
   wanted.set_id(state.next_queue_id());
-  wanted.set_shard(shard_for_new_queue(state, wanted).value);
+  wanted.set_shard(shard_for_new_queue(state, wanted, asker.router_id()).value);
   wanted.set_default_delivery_limit(is_quorum(wanted));
   wanted.clear_owner();
   wanted.clear_partitions();

@@ -82,6 +82,7 @@ void NodeLink::connect(TimePoint now) {
   v1::PeerFrame frame;
   *frame.mutable_hello() = options_.hello;
   frame.mutable_hello()->set_version(member_version());
+  if (transport_.is_local()) frame.mutable_hello()->clear_remembered_body_bytes();
   frame.mutable_hello()->set_sent_at_ns(now.time_since_epoch().count());
   transmit(frame, {}, now);
 }
@@ -123,6 +124,10 @@ void NodeLink::on_message(WireMessage& message, TimePoint now) {
       break;
   }
   link_->on_acknowledged(frame->link().acknowledged(), now);
+  if (frame->has_body_references()) {
+    const Status restored = received_bodies_.restore(frame->body_references(), message.bodies);
+    if (!restored) return reset(restored, now);
+  }
   if (frame->has_hello_ok() != (state_ == State::kHello)) {
     fail(Code::kFrameError, "violated the handshake protocol", now);
   } else if (frame->has_hello_ok()) {
@@ -144,6 +149,8 @@ void NodeLink::on_hello_ok(const v1::PeerHelloOk& hello, TimePoint now) {
   if (hello.heartbeat_ms() > 0) {
     link_->set_heartbeat(std::chrono::milliseconds(hello.heartbeat_ms()));
   }
+  sent_bodies_ = SentBodies(transport_.is_local() ? 0 : hello.remembered_body_bytes());
+  received_bodies_ = ReceivedBodies(options_.hello.remembered_body_bytes());
   state_ = State::kUp;
   up_since_ = now;
   last_error_ = Status::ok();
@@ -171,7 +178,8 @@ bool NodeLink::transmit(v1::PeerFrame& frame, const std::vector<SharedBytes>& bo
                         TimePoint now) {
   frame.mutable_link()->set_epoch(link_->epoch());
   frame.mutable_link()->set_sequence(link_->next_sequence(now));
-  if (transport_.send_frame(frame, bodies)) return true;
+  const auto send = [&](const auto& sent) { return transport_.send_frame(frame, sent); };
+  if (sent_bodies_.send(frame, bodies, now, send)) return true;
   if (const std::string broken = transport_.broken(); !broken.empty()) {
     lose_connection(broken, transport_.cause(), now);
   } else {
@@ -201,6 +209,7 @@ void NodeLink::go_down(const Status& reason, const std::string& why, TimePoint n
   transport_.close(options_.announces_reconnects && transport_.broken().empty() &&
                    send_last(notice, now));
   state_ = State::kWaiting;
+  forget_bodies();
   // Reset the backoff only if the link stayed up for at least the last backoff, so that a flapping
   // link retries ever more slowly.
   if (was_up && now - up_since_ >= last_backoff_) failures_ = 0;
@@ -216,6 +225,11 @@ void NodeLink::go_down(const Status& reason, const std::string& why, TimePoint n
   } else {
     events_.on_attempt_failed();
   }
+}
+
+void NodeLink::forget_bodies() {
+  sent_bodies_ = SentBodies();
+  received_bodies_ = ReceivedBodies();
 }
 
 Duration NodeLink::next_backoff() {
@@ -243,6 +257,7 @@ void NodeLink::close(TimePoint now, bool leaves) {
     transport_.close(true);
   }
   state_ = State::kClosed;
+  forget_bodies();
 }
 
 ZmqLinkTransport::ZmqLinkTransport(ZmqContext& context, Poller& poller, std::string endpoint,

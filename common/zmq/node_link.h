@@ -15,6 +15,7 @@
 #include "common/base/status.h"
 #include "common/process/logging.h"
 #include "common/zmq/link.h"
+#include "common/zmq/link_bodies.h"
 #include "common/zmq/outgoing_connection.h"
 #include "common/zmq/zmq_socket.h"
 #include "segue/v1/peer.pb.h"
@@ -47,6 +48,8 @@ class LinkTransport {
   virtual bool handshake_failed() { return false; }
   /// Returns the bytes received on this connection, including incomplete frames, or 0 if unknown.
   virtual std::uint64_t received_bytes() { return 0; }
+  /// Returns true if the node is in this process, so that sending a body again costs nothing.
+  virtual bool is_local() const { return false; }
 };
 
 /// Creates an unopened transport to `endpoint`.
@@ -146,6 +149,7 @@ class NodeLink {
   void fail(Code code, const std::string& event, TimePoint now);
   void lose_connection(const std::string& event, const std::string& cause, TimePoint now);
   void go_down(const Status& reason, const std::string& why, TimePoint now);
+  void forget_bodies();
   Duration next_backoff();
 
   Options options_;
@@ -163,6 +167,8 @@ class NodeLink {
   std::string node_version_;
   bool handshake_failed_ = false;
   std::optional<Link> link_;
+  SentBodies sent_bodies_;
+  ReceivedBodies received_bodies_;
   // Backing memory for the arena, reused for each parsed frame.
   std::vector<char> arena_block_;
   google::protobuf::Arena arena_;

@@ -62,6 +62,7 @@ class MemoryBudget {
   /// Returns the memory limit of the process, in bytes.
   std::uint64_t limit() const { return shares_.limit; }
   const MemoryShares& shares() const { return shares_; }
+  MemoryAccount& account() { return account_; }
   std::uint64_t used() const { return account_.used(); }
   bool should_spill() const { return used() > shares_.spill_watermark(); }
   /// Returns the number of bytes to free to get comfortably below the spill threshold.

@@ -175,10 +175,11 @@ void LaneMessages::apply_watermark(Sequence watermark) {
 // ---- Checkpoints and recovery
 
 bool LaneMessages::save(v1::QueueState& state) const {
-  if (window_.end() == Sequence{1}) return false;
+  const Sequence committed = window_.committed_through();
+  if (committed == Sequence{0}) return false;
   state.set_queue_id(id_.value);
-  state.set_next_sequence(window_.end().value);
-  redeliveries_.save(state);
+  state.set_next_sequence(committed.value + 1);
+  redeliveries_.save(state, committed);
   expiry_.save(state);
   if (!is_delay_lane(id_)) window_.save_arrivals(state);
   for (auto range = dead().from_number(0); range;
@@ -309,7 +310,11 @@ void LaneMessages::finish_replay(const storage::MessageStore& disk) {
 
 void LaneMessages::hand_over(v1::LaneHandover& saved) {
   saved.set_id(id_.value);
-  saved.set_cursor(cursor_.value);
+  // The cursor may have passed messages that were settled unlogged, and that no replica knows.
+  Sequence logged_end = window_.committed_through().next();
+  while (const auto run = window_.messages().first_run(logged_end, window_.end()))
+    logged_end = run->last().next();
+  saved.set_cursor(std::min(cursor_, logged_end).value);
   saved.set_unacked(unacked_);
   restore_positions({1, cursor_.value});
   write_ranges(sets_->requeued.ranges(), saved.mutable_requeued());
@@ -363,7 +368,13 @@ void LaneMessages::resume(const v1::LaneHandover& saved) {
   redeliveries_.resume(saved);
 }
 
-void LaneMessages::forget_proposed() {
+void LaneMessages::forget_proposed(storage::MessageStore& disk) {
+  SEGUE_CHECK(unlogged_from_ == kNoSequence);
+  const Sequence committed = window_.committed_through();
+  if (committed.next() < proposed_.next_sequence)
+    apply_settle({committed.value + 1, proposed_.next_sequence.value - 1}, disk);
+  window_.release_uncommitted();
+  redeliveries_.limit_watermark(committed);
   proposed_ = {window_.end(), redeliveries_.watermark(), proposed_.next_dead_number};
   redeliveries_.forget_proposed();
 }

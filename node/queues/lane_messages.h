@@ -148,6 +148,20 @@ class LaneMessages {
   /// Turns messages into dead letters, which stay in the queue until they are forwarded.
   void apply_dead(const DeadLetters::Range& range);
 
+  // ---- Messages that are delivered before they are logged; see UnloggedMessages
+
+  /// Makes the messages of the next apply_enqueue() unlogged.
+  void begin_unlogged() {
+    unlogged_from_ = std::min(unlogged_from_, window_.end());
+    window_.begin_uncommitted();
+  }
+  /// Records that the unlogged messages through `last` have been proposed or settled.
+  void end_unlogged(Sequence last) {
+    unlogged_from_ = last.next() < window_.end() ? last.next() : kNoSequence;
+  }
+  /// Returns the first unlogged message, or kNoSequence. All later ones are unlogged too.
+  Sequence unlogged_from() const { return unlogged_from_; }
+
   // ---- Checkpoints and recovery
 
   /// Fills `state` for a checkpoint. Returns false if the queue never had a message.
@@ -178,8 +192,8 @@ class LaneMessages {
   bool can_resume(const v1::LaneHandover& saved) const;
   /// Continues where hand_over() stopped. Call directly after finish_replay().
   void resume(const v1::LaneHandover& saved);
-  /// Forgets the commands that were proposed, but may never commit.
-  void forget_proposed();
+  /// Forgets the commands that were proposed, but may never commit, and the uncommitted messages.
+  void forget_proposed(storage::MessageStore& disk);
   /// Discards the recovered messages. Transient queues do this after a restart.
   void start_empty();
 
@@ -419,6 +433,7 @@ class LaneMessages {
   QueueDurability durability_ = QueueDurability::kSync;
   bool by_sequence_ = false;
   Sequence cursor_{1};
+  Sequence unlogged_from_ = kNoSequence;
   Lazy<Sets> sets_;
   std::uint64_t ready_ = 0;
   std::uint64_t unacked_ = 0;

@@ -139,6 +139,11 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
   settings.consumer_timeout =
       std::chrono::milliseconds(number_of(definition, kConsumerTimeout).value_or(0));
   settings.gc = gc_overrides_of(definition, settings.kind);
+  settings.is_durable = definition.durable();
+  settings.allows_unlogged =
+      !is_quorum(definition) && settings.kind.order == QueueKind::Order::kFifo &&
+      settings.kind.retention == QueueKind::Retention::kUnsettled && !settings.uses_keys() &&
+      !settings.dedupe.any() && !settings.dead_letters && settings.max_delivery_rate == 0;
   add_partition_settings(definition, settings);
   return settings;
 }

@@ -60,7 +60,9 @@ struct QueueSettings {
   bool awaits_parents = false;           // delivers no key that older partitions may still have
   bool implicit_delivery_limit = false;  // true if no argument or policy sets `delivery_limit`
   /// True if a message that a consumer requeues waits behind the other ready messages.
-  bool requeues_at_back = false;
+  bool requeues_at_back : 1 = false;
+  bool is_durable : 1 = false;       // as declared; a replicated shard logs all its queues
+  bool allows_unlogged : 1 = false;  // no feature of the queue rules out UnloggedMessages
   /// Of every `rate_slots` deliveries that `max_delivery_rate` allows, a partition has the first
   /// claim to number `rate_slot`. Both are 0 for an ordinary queue.
   std::uint8_t rate_slots = 0;

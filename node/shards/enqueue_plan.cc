@@ -179,12 +179,17 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   LaneMessages& messages = lane.messages;
   if (messages.totals().max_bytes && lane.as_queue() == nullptr) lane.count_files();
   if (!lane.logged()) return transient_.push_back({&lane, std::move(positions), dead});
+  const Queue& queue = *lane.parent;
+  const auto count =
+      positions.empty() ? batch_->count() : static_cast<std::uint32_t>(positions.size());
+  all_suit_unlogged_ = all_suit_unlogged_ && !dead && &lane == &queue && is_expendable_in(queue) &&
+                       UnloggedMessages::suits(queue, count);
+  follows_unlogged_ = follows_unlogged_ || messages.unlogged_from() != kNoSequence;
   ProposalState& proposed = messages.proposed();
   SEGUE_CHECK(proposed.next_sequence >= messages.window().end());
   logged_.push_back({messages.id(), proposed.next_sequence, std::move(positions), Sequence{0}});
   EnqueueTarget& target = logged_.back();
   target.ttl_ms = lane.queue_settings().ttl_ms;
-  const std::uint32_t count = target.count(*batch_);
   proposed.next_sequence = target.first.next(count);
   // Always fsync dead letters. Each one gets a number, which the target queue uses to detect
   // duplicates. If a crash caused a number to be reused, the target would drop a new message.
@@ -195,7 +200,6 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
     proposed.dead += count;
     return;
   }
-  const Queue& queue = *lane.parent;
   if (queue.settings.limits.counts_bytes()) {
     proposed.bytes += body_bytes_at(*batch_, target.positions);
   }
@@ -213,10 +217,6 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   const bool may_be_lost =
       skips_sync_ && !marks_earlier && !queue.dedupe && !queue.settings.kind.is_stream();
   if (!may_be_lost) sync_ = sync_ || messages.durability() == QueueDurability::kSync;
-  // If a consumer is waiting, such a message may be delivered before it is written to the WAL.
-  const bool is_delivered_at_once = target.watermark != Sequence{0} && backlog == 0 && count == 1 &&
-                                    queue.readers->ring.front() != nullptr;
-  write_behind_ = write_behind_ && may_be_lost && is_delivered_at_once;
   if (from_client_ && queue.dedupe) {
     target.dedupe = queue.dedupe->limits();
     ids_->each(*batch_, target.positions, [&](const DedupeId& id) { queue.dedupe->propose(id); });
@@ -239,12 +239,31 @@ EnqueuePlan::Positions EnqueuePlan::accepted_positions() const {
   return positions;
 }
 
-Status EnqueuePlan::propose(ShardLeader& leader, EnqueueCommand command) {
+void EnqueuePlan::flag_repeats(const std::vector<EnqueueTarget>& targets) const {
+  for (const EnqueueTarget& target : targets) {
+    Queue* const queue = context_.queues.find(target.queue)->as_queue();
+    if (queue == nullptr || !queue->settings.allows_unlogged || !is_expendable_in(*queue)) continue;
+    queue->messages.redeliveries().on_released(
+        {target.first.value, target.first.value + target.count(*batch_) - 1});
+  }
+}
+
+void EnqueuePlan::skip_log(UnloggedMessages& unlogged) {
+  if (is_resent_) flag_repeats(logged_);
+  unlogged.add(batch_, keys_, std::exchange(logged_, {}), sync_);
+}
+
+Status EnqueuePlan::propose(ShardLeader& leader, UnloggedMessages& unlogged,
+                            EnqueueCommand command) {
   if (has_logged()) command.batch = batch_;
+  const std::vector<EnqueueTarget> repeats = is_resent_ ? logged_ : std::vector<EnqueueTarget>();
   command.targets = std::exchange(logged_, {});
   ShardCommand proposed(std::move(command));
-  Status status = leader.propose(proposed, sync_, skips_sync_ && write_behind_);
-  if (!status) {
+  Status status = follows_unlogged_ ? unlogged.log_all() : Status();
+  if (status) status = leader.propose(proposed, sync_);
+  if (status) {
+    flag_repeats(repeats);
+  } else {
     logged_ = std::move(std::get<EnqueueCommand>(proposed).targets);
     abandon();
   }

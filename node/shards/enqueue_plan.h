@@ -9,6 +9,7 @@
 #include "node/shards/log/shard_commands.h"
 #include "node/shards/shard_leader.h"
 #include "node/shards/shard_state_machine.h"
+#include "node/shards/unlogged_messages.h"
 
 namespace segue::node {
 
@@ -16,7 +17,7 @@ namespace segue::node {
 /// sub-queue that holds one priority of a queue, or its delayed messages.
 ///
 /// Adding messages for a logged queue reserves sequence numbers. The caller must then call
-/// propose() or abandon().
+/// propose(), skip_log() or abandon().
 ///
 /// `positions` are indexes into the batch; an empty list means the entire batch. Reactor thread
 /// only.
@@ -30,8 +31,12 @@ class EnqueuePlan {
               bool from_client)
       : state_(state), context_(context), batch_(std::move(batch)), from_client_(from_client) {}
 
-  /// Omits the sync where only these messages are at risk. See v1::ShardPublish.skips_sync.
-  void skip_sync() { skips_sync_ = true; }
+  /// Lets the plan omit the sync or the log, as far as `publish` allows that.
+  void follow_terms_of(const v1::ShardPublish& publish) {
+    skips_sync_ = publish.skips_sync();
+    is_unconfirmed_ = publish.is_unconfirmed();
+    is_resent_ = publish.is_resent();
+  }
 
   /// Adds messages for the queue `queue` to the plan. Drops duplicates, sets delayed messages
   /// aside, and refuses messages that exceed a reject-publish limit or quota_room().
@@ -62,9 +67,15 @@ class EnqueuePlan {
   /// propose().
   Positions accepted_positions() const;
 
-  /// Adds the messages for logged queues to `command` and submits it to the log. Calls abandon()
-  /// on failure.
-  Status propose(ShardLeader& leader, EnqueueCommand command);
+  /// Returns true if the messages for all logged queues may be delivered before they are logged.
+  bool may_skip_log(const UnloggedMessages& unlogged) const {
+    return has_logged() && all_suit_unlogged_ && !logged_duplicates_ && unlogged.has_room(*batch_);
+  }
+  /// Enqueues those messages instead of propose(). Requires may_skip_log().
+  void skip_log(UnloggedMessages& unlogged);
+  /// Adds the messages for logged queues to `command` and submits it to the log, after the unlogged
+  /// messages that precede them. Calls abandon() on failure.
+  Status propose(ShardLeader& leader, UnloggedMessages& unlogged, EnqueueCommand command);
   /// Enqueues the messages for transient queues, which bypass the log. For `was_delayed`, see
   /// ShardStateMachine::enqueue().
   void apply_transient(bool was_delayed);
@@ -80,6 +91,12 @@ class EnqueuePlan {
   };
 
   void add_to_lane(Lane& lane, Positions positions, bool dead);
+  /// Returns true if nobody asked `queue` to keep the messages.
+  bool is_expendable_in(const Queue& queue) const {
+    return skips_sync_ || (is_unconfirmed_ && !queue.settings.is_durable);
+  }
+  /// Flags the messages that a failed leader may have delivered without logging them.
+  void flag_repeats(const std::vector<EnqueueTarget>& targets) const;
   /// Moves delayed messages from `positions` to the sub-queue where they wait until due. Returns
   /// false if every message was delayed.
   bool divert_delayed(Queue& queue, Positions& positions);
@@ -100,7 +117,10 @@ class EnqueuePlan {
   bool logged_duplicates_ = false;
   bool sync_ = false;
   bool skips_sync_ = false;
-  bool write_behind_ = true;  // every logged target so far allows it
+  bool is_unconfirmed_ = false;
+  bool is_resent_ = false;
+  bool all_suit_unlogged_ = true;  // of the logged targets
+  bool follows_unlogged_ = false;  // one of their lanes has unlogged messages
 };
 
 }  // namespace segue::node

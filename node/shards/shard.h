@@ -11,6 +11,7 @@
 #include "node/shards/shard_settler.h"
 #include "node/shards/shard_state_machine.h"
 #include "node/shards/single_copy_log.h"
+#include "node/shards/unlogged_messages.h"
 
 namespace segue::node {
 
@@ -22,8 +23,9 @@ struct Shard {
         move_target(state, context),
         leader(state, context),
         replica(state, leader, context, logs),
-        publisher(state, leader, context),
-        settler(leader, context),
+        unlogged(state, leader, context),
+        publisher(state, leader, unlogged, context),
+        settler(leader, unlogged, context),
         single_copy(state, move_target, leader, settler) {
     state.on_value = std::bind_front(&ShardSettler::index_value, &settler);
   }
@@ -40,6 +42,7 @@ struct Shard {
   MoveTargetLog move_target;
   ShardLeader leader;
   ReplicaLog replica;
+  UnloggedMessages unlogged;
   ShardPublisher publisher;
   ShardSettler settler;
   SingleCopyLog single_copy;

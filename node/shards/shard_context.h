@@ -14,6 +14,7 @@
 namespace segue::node {
 
 class ShardSettler;
+class UnloggedMessages;
 
 /// Returns a dead-letter number above all that were assigned before the wall-clock time `wall_ms`.
 /// Target queues discard a dead letter whose number they have seen, and the stored counters may be
@@ -21,6 +22,12 @@ class ShardSettler;
 inline std::uint64_t first_dead_number_at(std::int64_t wall_ms) {
   return 1 + 1'000'000 * static_cast<std::uint64_t>(wall_ms);
 }
+
+/// The unlogged messages of all shards of a node.
+struct UnloggedTotals {
+  std::vector<UnloggedMessages*> shards;  // those that may have some
+  std::uint64_t bytes = 0;
+};
 
 /// The services that all shards of a node share. They must outlive the shards.
 struct ShardContext {
@@ -33,6 +40,7 @@ struct ShardContext {
   const LoopTime& clock;
   /// The shards that have acks or requeues to write to the log.
   std::vector<ShardSettler*>& unflushed;
+  UnloggedTotals& unlogged;
   /// The lowest number that a new dead letter may get.
   std::uint64_t first_dead_number = 1;
   /// How long a few acks that nobody awaits may wait to share a write with other commands.

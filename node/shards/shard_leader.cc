@@ -24,7 +24,7 @@ std::int64_t ShardLeader::next_time_ms() {
   return time_ms_;
 }
 
-Status ShardLeader::propose(ShardCommand& command, bool sync, bool write_behind) {
+Status ShardLeader::propose(ShardCommand& command, bool sync) {
   SEGUE_CHECK(log_ != nullptr);
   SEGUE_CHECK(state_.serving() || std::holds_alternative<EpochStartCommand>(command));
   auto* enqueue = std::get_if<EnqueueCommand>(&command);
@@ -36,19 +36,18 @@ Status ShardLeader::propose(ShardCommand& command, bool sync, bool write_behind)
     proposal.bodies.push_back(enqueue->batch->bodies());
   }
   proposal.sync = sync;
-  proposal.write_behind = write_behind && !sync;
-  // Consumers must be able to drain a full disk, so all commands except enqueues may use the
+  // Consumers must be able to drain a full disk, so all commands except new messages may use the
   // reserved disk space.
-  proposal.uses_reserve = enqueue == nullptr;
+  proposal.uses_reserve = enqueue == nullptr || enqueue->was_unlogged;
   SEGUE_ASSIGN_OR_RETURN(index, log_->propose(std::move(proposal)));
   SEGUE_CHECK(index > last_index());
-  if (enqueue != nullptr) {
+  if (enqueue != nullptr && !enqueue->was_unlogged) {
     for (const EnqueueTarget& target : enqueue->targets) {
       if (target.watermark == Sequence{0}) continue;
       context_.queues.find(target.queue)->messages.proposed().watermark = target.watermark;
     }
   }
-  pending_.push_back({index, std::move(command), {}});
+  pending_.push_back({index, context_.clock.now, std::move(command), {}});
   last_write_number_ = context_.write_number;
   return {};
 }
@@ -102,15 +101,13 @@ std::vector<DeferredReply> ShardLeader::abandon() {
 
 void ShardLeader::note_consumer(Queue& queue) {
   if (queue.had_consumer || queue.had_consumer_proposed) return;
-  ShardCommand command(DeliveryWatermarkCommand{queue.messages.id(),
-                                                queue.messages.redeliveries().watermark(), true});
+  ShardCommand command(DeliveryWatermarkCommand{queue.messages.id(), {}, true});
   // Proposing fails if the log is full. The queue's next subscription then tries again.
   queue.had_consumer_proposed = propose(command, true).is_ok();
 }
 
 LogIndex ShardLeader::propose_sync(const Queue& queue) {
-  ShardCommand command(
-      DeliveryWatermarkCommand{queue.messages.id(), queue.messages.redeliveries().watermark()});
+  ShardCommand command(DeliveryWatermarkCommand{queue.messages.id(), {}});
   return propose(command, true) ? last_index() : LogIndex();
 }
 

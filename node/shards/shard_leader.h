@@ -50,14 +50,18 @@ class ShardLeader {
 
   /// Sets the time of `command` and moves it into the log. On failure, nothing is logged or moved.
   /// With `sync`, the command commits after an fsync. Otherwise it commits as soon as it is
-  /// written, or with `write_behind` even before that.
-  Status propose(ShardCommand& command, bool sync, bool write_behind = false);
+  /// written.
+  Status propose(ShardCommand& command, bool sync);
   /// Applies the commands through `index`, which have committed, and sends their replies.
   void on_committed(LogIndex index);
   LogIndex last_index() const {
     return pending_.empty() ? state_.applied() : pending_.back().index;
   }
   bool has_pending() const { return !pending_.empty(); }
+  /// Returns how long the oldest pending command has waited for its commit, or zero.
+  Duration commit_wait() const {
+    return pending_.empty() ? Duration::zero() : context_.clock.now - pending_.front().proposed_at;
+  }
   /// Returns true if the write of the last command has not started, so that another would share it.
   bool has_unwritten() const { return last_write_number_ == context_.write_number; }
   bool is_replicated() const { return state_.replica().position.index > 0; }
@@ -94,6 +98,7 @@ class ShardLeader {
  private:
   struct Pending {
     LogIndex index;
+    TimePoint proposed_at;
     ShardCommand command;
     std::vector<DeferredReply> replies;
   };

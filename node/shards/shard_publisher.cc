@@ -57,6 +57,7 @@ struct ShardPublisher::Work {
   /// True if the batch would overtake an earlier one that a full queue has refused.
   bool overtakes = false;
   bool multiplies = false;  // see v1::ShardPublish
+  bool skips_log = false;   // see UnloggedMessages
   /// The weakest durability guarantee among the target queues.
   v1::Durability durability = v1::DURABILITY_SYNC;
 };
@@ -77,14 +78,17 @@ void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, Share
   const bool from_client = producer_kind(publish.producer_id()) == ProducerKind::kClient;
   Work work{*checked, EnqueuePlan(state_, context_, checked->batch, from_client)};
   work.multiplies = publish.multiplies();
-  if (publish.skips_sync()) work.plan.skip_sync();
+  work.plan.follow_terms_of(publish);
   if (const Status status = plan_targets(publish, work); !status) {
     work.plan.abandon();
     return refuse(peer, publish.batch_id(), status);
   }
+  work.skips_log = work.plan.may_skip_log(unlogged_);
+  if (work.skips_log) work.durability = v1::DURABILITY_TRANSIENT;
   // The confirm waits for a log commit if a queue is durable. It also waits if a message is a
   // duplicate, because the original may not have committed yet.
-  const bool waits = work.plan.has_logged() || work.any_known || work.plan.has_dropped();
+  const bool waits =
+      (work.plan.has_logged() && !work.skips_log) || work.any_known || work.plan.has_dropped();
   if (work.any_known) repeat_refusals(publish, work);
   // These producers resend a message for as long as one of its queues is full.
   if (work.any_known && (!from_client || is_fenced(publish.producer_id()))) {
@@ -196,9 +200,10 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
   // Log the producer's sequence numbers even for messages dropped as x-deduplication-id duplicates.
   // The producer may resend such a message after its id has expired. Only the sequence number can
   // then reveal the duplicate.
-  const bool logged =
-      work.plan.has_logged() || (work.plan.has_logged_duplicates() && !producer.empty());
-  if (!logged && !work.plan.has_transient() && !work.plan.has_dropped()) return {};
+  const bool logged = (work.plan.has_logged() && !work.skips_log) ||
+                      (work.plan.has_logged_duplicates() && !producer.empty());
+  if (!logged && !work.skips_log && !work.plan.has_transient() && !work.plan.has_dropped())
+    return {};
   std::vector<NumberRange> seqs;
   std::vector<PartialRefusal> refusals;
   if (!producer.empty() && work.plan.refusals().empty()) {
@@ -217,7 +222,7 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
     command.settled_below = publish.settled_below();
     command.seqs = seqs;
     command.refusals = refusals;
-    if (Status status = work.plan.propose(leader_, std::move(command)); !status) {
+    if (Status status = work.plan.propose(leader_, unlogged_, std::move(command)); !status) {
       if (status.code() != Code::kNoSpace) return status;
       context_.admission.on_wal_full();
       return Status(Code::kShardBlocked,
@@ -233,6 +238,7 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
                                context_.clock.wall_ms);
     }
   }
+  if (work.skips_log) work.plan.skip_log(unlogged_);
   work.plan.apply_transient(/*was_delayed=*/false);
   return {};
 }
@@ -260,7 +266,7 @@ std::size_t ShardPublisher::end_delay(Lane& lane, const MessageBatchPtr& batch,
   if (plan.has_logged()) {
     EnqueueCommand command;
     command.taken = {lane.messages.id(), taken};
-    if (!plan.propose(leader_, std::move(command))) return 0;
+    if (!plan.propose(leader_, unlogged_, std::move(command))) return 0;
   }
   lane.messages.take_delayed(taken);
   if (!plan.has_transient()) return count;

@@ -5,6 +5,7 @@
 
 #include "node/shards/shard_leader.h"
 #include "node/shards/shard_state_machine.h"
+#include "node/shards/unlogged_messages.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::node {
@@ -13,8 +14,9 @@ namespace segue::node {
 /// that have become due. Deduplicates messages that a producer resends. Reactor thread only.
 class ShardPublisher {
  public:
-  ShardPublisher(ShardStateMachine& state, ShardLeader& leader, const ShardContext& context)
-      : state_(state), leader_(leader), context_(context) {}
+  ShardPublisher(ShardStateMachine& state, ShardLeader& leader, UnloggedMessages& unlogged,
+                 const ShardContext& context)
+      : state_(state), leader_(leader), unlogged_(unlogged), context_(context) {}
 
   /// Validates and enqueues a batch. `peer` receives one confirm, which carries any error.
   void publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies);
@@ -45,6 +47,7 @@ class ShardPublisher {
 
   ShardStateMachine& state_;
   ShardLeader& leader_;
+  UnloggedMessages& unlogged_;
   const ShardContext& context_;
 };
 

@@ -118,6 +118,11 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
 
 void ShardSettler::log_removal(Lane& lane, NumberRange sequences, bool is_ack) {
   if (!lane.logged()) return lane.messages.apply_settle(sequences, context_.disk);
+  if (const std::uint64_t from = lane.messages.unlogged_from().value; from <= sequences.last) {
+    lane.messages.apply_settle({std::max(from, sequences.first), sequences.last}, context_.disk);
+    if (from <= sequences.first) return;
+    sequences.last = from - 1;
+  }
   removals_.add(lane.messages.id(), sequences);
   waiting_acks_ += sequences.count();
   if (!is_ack || waiting_acks_ >= kMaxWaitingAcks) return schedule_flush();
@@ -414,6 +419,8 @@ void ShardSettler::flush_if_due() {
 void ShardSettler::flush() {
   flush_scheduled_ = false;
   waiting_acks_ = 0;
+  // These commands may refer to unlogged messages.
+  if ((!requeues_.empty() || !dead_.empty()) && !unlogged_.log_all()) return;
   // Log requeues before removals, because a message can be requeued, redelivered and removed in one
   // loop iteration.
   propose_batch<RequeueCommand>(requeues_, false);

@@ -9,6 +9,7 @@
 #include "node/shards/failure_reasons.h"
 #include "node/shards/settlement_batch.h"
 #include "node/shards/shard_leader.h"
+#include "node/shards/unlogged_messages.h"
 
 namespace segue::node {
 
@@ -38,8 +39,8 @@ enum class RequeueCause : std::uint8_t {
 /// apply immediately. Reactor thread only.
 class ShardSettler {
  public:
-  ShardSettler(ShardLeader& leader, const ShardContext& context)
-      : leader_(leader), context_(context), drops_(context.log) {}
+  ShardSettler(ShardLeader& leader, UnloggedMessages& unlogged, const ShardContext& context)
+      : leader_(leader), unlogged_(unlogged), context_(context), drops_(context.log) {}
 
   /// Permanently removes messages from the queue. Requires that the caller has already taken them
   /// out of the ready or unacknowledged state.
@@ -124,6 +125,7 @@ class ShardSettler {
   void propose_dead(DeadBatch& dead);
 
   ShardLeader& leader_;
+  UnloggedMessages& unlogged_;
   const ShardContext& context_;
   DropLog drops_;
   FailureReasons failure_reasons_;

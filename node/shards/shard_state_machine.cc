@@ -191,7 +191,7 @@ std::string ShardStateMachine::snapshot() const {
     // Set the id and next sequence here, because LaneMessages::save() skips a queue that never had
     // a message.
     saved.set_queue_id(messages.id().value);
-    saved.set_next_sequence(logged ? messages.window().applied_through().value + 1 : 1);
+    saved.set_next_sequence(logged ? messages.window().committed_through().value + 1 : 1);
     if (logged && window != nullptr) window->save(*saved.mutable_dedupe());
     *state.add_queues() = std::move(saved);
   }
@@ -287,7 +287,7 @@ void ShardStateMachine::follow() {
   become(Role::kFollowing);
   producers_.forget_proposed();
   for (Lane* lane : lanes_) {
-    lane->messages.forget_proposed();
+    lane->messages.forget_proposed(context_.disk);
     Queue* queue = lane->as_queue();
     if (queue == nullptr) continue;
     queue->had_consumer_proposed = false;
@@ -558,8 +558,13 @@ void ShardStateMachine::apply(const EnqueueCommand& command) {
       const QueueId id = queue_of_lane(target.queue);
       if (Lane* base = fair ? find_for_apply(id) : find_lane(id)) base->parent->appends_fair = fair;
     }
-    enqueue(*lane, target, command.batch, keys, command.time_ms, !command.taken.sequences.empty());
-    if (!following()) release_proposed(*lane, target, *command.batch);
+    if (!command.was_unlogged) {
+      enqueue(*lane, target, command.batch, keys, command.time_ms,
+              !command.taken.sequences.empty());
+      if (!following()) release_proposed(*lane, target, *command.batch);
+    }
+    if (!following())
+      lane->messages.window().commit_through(target.first.next(target.count(*command.batch) - 1));
   }
   remember_ids(command);
   if (!command.producer_id.empty()) {

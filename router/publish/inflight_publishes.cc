@@ -309,6 +309,8 @@ void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
   auto next = std::next(backlog.pending.find(publish.wire.batch_id()));
   while (backlog.unsent > 0 && next != backlog.pending.end() && next->second->sent) ++next;
   backlog.next_unsent = next == backlog.pending.end() ? 0 : next->first;
+  publish.wire.set_is_unconfirmed(publish.when_stalled != WhenStalled::kReject);
+  publish.wire.set_is_resent(publish.sent_before);
   publish.wire.set_resumes(std::exchange(backlog.resumes, false));
   publish.wire.set_has_light_publisher(std::exchange(peer.announces_light_publisher, false));
   publish.wire.set_client_publishes(std::exchange(client_publishes_, 0));

@@ -22,9 +22,6 @@ struct LogRecord {
   /// If true, the record may use the WAL's reserved space. That space lets consumers keep
   /// acknowledging messages when the disk is full.
   bool uses_reserve = false;
-  /// If true, the record may commit before it is written, so that several share one write. A crash
-  /// of the process can then lose it. Requires `sync` to be false.
-  bool write_behind = false;
 };
 
 /// A record read back during recovery. `command` and `bodies` are separate allocations, so keeping

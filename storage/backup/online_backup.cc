@@ -111,7 +111,6 @@ void OnlineBackup::enter(Phase phase) {
   work_->finished = false;
   next_at_ = {};
   state_.waiting = false;
-  if (phase == Phase::kSnapshot) snapshot_records_ = parts_.committed_records();
   if (phase == Phase::kThrottled) end_hold();
   post_next();
 }
@@ -149,7 +148,6 @@ void OnlineBackup::post_next() {
       if (!state_.waiting) enter_next();
       return;
     case Phase::kSnapshot:
-      if (parts_.written_records() < snapshot_records_) return;
       take_log_extent();
       return enter_next();
     case Phase::kHeld:

@@ -44,9 +44,6 @@ class OnlineBackup {
     std::function<void(bool)> hold;
     /// Returns the WAL files and their committed sizes.
     std::function<std::vector<WalFileUse>()> log_extent;
-    /// See the functions of WalWriter that have these names.
-    std::function<std::uint64_t()> committed_records;
-    std::function<std::uint64_t()> written_records;
   };
   explicit OnlineBackup(Parts parts) : parts_(std::move(parts)) {}
 
@@ -121,7 +118,6 @@ class OnlineBackup {
   bool holds_ = false;
   bool busy_ = false;  // a background job is pending
   bool cancelled_ = false;
-  std::uint64_t snapshot_records_ = 0;  // the snapshot waits until the WAL has written this many
   TimePoint now_{};
   TimePoint next_at_{};
   TimePoint held_since_{};

@@ -85,8 +85,7 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
       options_.clock == nullptr ? clock_ : *options_.clock, directory_->path(),
       Identity{options_.cluster, options_.node_id, options_.shard_count},
       [this](bool holds) { hold_for_backup(holds); },
-      [this] { return wal_ == nullptr ? std::vector<WalFileUse>() : wal_->extent(); },
-      [this] { return wal_->committed_records(); }, [this] { return wal_->written_records(); }});
+      [this] { return wal_ == nullptr ? std::vector<WalFileUse>() : wal_->extent(); }});
 }
 
 FileDiskDataCenter::~FileDiskDataCenter() {

@@ -27,8 +27,6 @@ constexpr std::uint64_t kMargin = 16 * kWalBlock;
 /// size. A span counts as used until all its records are checkpointed.
 constexpr std::uint64_t kLogSpanBytes = 1 << 20;
 constexpr std::uint64_t kMinWalFileBytes = 4 * kWalBlock;
-/// How long flush() may postpone the write of a record that sets LogRecord::write_behind.
-constexpr Duration kWriteBehindTime = std::chrono::milliseconds(10);
 constexpr int kFatalExitCode = 71;
 
 WalOptions adjusted(WalOptions options) {
@@ -130,7 +128,6 @@ Status WalWriter::append(LogRecord record) {
   affordable_bytes_ -= std::min(affordable_bytes_, bytes);
   queued_bytes_ += bytes;
   queued_.push_back(std::move(record));
-  ++appended_records_;
   return Status::ok();
 }
 
@@ -156,29 +153,9 @@ Status WalWriter::check_space(std::uint64_t bytes, bool uses_reserve) const {
 }
 
 bool WalWriter::flush() {
-  if (!queued_.empty() && !commit_unwritten()) {
-    unwritten_ = 0;
-    if (!write_inline()) hand_over();
-  }
+  if (!queued_.empty() && !write_inline()) hand_over();
   // Without a thread, poll() does the writing.
   return !committed_.empty() || options_.may_write != nullptr;
-}
-
-/// Commits the queued records without writing them, if they all allow it. Returns false if they
-/// must be written now.
-bool WalWriter::commit_unwritten() {
-  const auto added = std::span(queued_).subspan(unwritten_);
-  if (in_flight_ > 0 || flush_wanted_ || queued_bytes_ > options_.inline_bytes ||
-      !std::ranges::all_of(added, &LogRecord::write_behind)) {
-    return false;
-  }
-  const TimePoint now = clock_.now();
-  if (unwritten_ == 0) write_due_ = now + kWriteBehindTime;
-  if (now >= write_due_) return false;
-  for (const LogRecord& record : added) committed_.push_back({record.shard, record.index});
-  unwritten_ = queued_.size();
-  early_records_ = appended_records_;
-  return true;
 }
 
 void WalWriter::probe() {
@@ -223,7 +200,6 @@ bool WalWriter::write_inline() {
     signal_.notify();  // wake the WAL thread so that it schedules an fsync for these records
   }
   disown();
-  report.records = queued_.size();
   queued_.clear();
   queued_bytes_ = 0;
   if (status) {
@@ -305,7 +281,6 @@ void WalWriter::drain_reports() {
 }
 
 void WalWriter::take_report(Report& report) {
-  written_records_ += report.records;
   for (WalFileProgress& file : report.progress) {
     if (!writing_ || used_.back().number != file.number) begin_file(file.number);
     // The writer has switched files early, and no further checkpoint may come to release it.
@@ -528,7 +503,6 @@ Status WalWriter::write_records(const std::vector<Handover>& taken, Report& repo
     if (handover.switches_file) SEGUE_RETURN_IF_ERROR(appender_.switch_file(report.progress));
     if (handover.probes) SEGUE_RETURN_IF_ERROR(appender_.write_probe());
     sync = sync || handover.probes;
-    report.records += handover.records.size();
     for (const LogRecord& record : handover.records) {
       SEGUE_RETURN_IF_ERROR(appender_.add(record, report.progress));
       sync = sync || record.sync;

@@ -70,9 +70,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// after a fatal failure.
   Status append(LogRecord record);
   /// Starts writing the queued records as one group commit. If no other write is in progress, a
-  /// small group may be written and synced on the calling thread. Call it regularly, because
-  /// records with `write_behind` wait for a later call. Returns false if poll() would find no
-  /// new commit, except from the WAL thread.
+  /// small group may be written and synced on the calling thread. Returns false if poll() would
+  /// find no new commit, except from the WAL thread.
   bool flush();
   /// See DiskLog.
   void stop_writing_inline() { writes_inline_ = false; }
@@ -80,7 +79,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   LogTimings timings() const;
   /// Returns the commit index of each shard that has committed records since the last call. The
   /// result is sorted by shard. Also retries a flush() that was postponed because the WAL thread
-  /// was behind. A record with `write_behind` is reported again when it has been written.
+  /// was behind.
   std::vector<Committed> poll();
 
   /// Chooses between keeping full-size files and the reserve ready, and sizing the files by the
@@ -102,11 +101,6 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// Returns the WAL files that are still needed, oldest first. In each file, the committed records
   /// end at offset `used_bytes`.
   std::vector<WalFileUse> extent() const { return {used_.begin(), used_.end()}; }
-  /// Returns how many of the appended records extent() covers.
-  std::uint64_t written_records() const { return written_records_; }
-  /// Returns the value of written_records() from which extent() covers every record that has
-  /// committed so far. It is higher than the current one only because of `write_behind`.
-  std::uint64_t committed_records() const { return std::max(written_records_, early_records_); }
   /// Returns the shards that keep the oldest file from being recycled, because they still need its
   /// records. Returns an empty list if that file is still being written.
   std::vector<ShardId> pinning() const;
@@ -149,7 +143,6 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   struct Report {
     std::vector<WalFileProgress> progress;
     std::uint64_t handovers = 0;
-    std::uint64_t records = 0;
     std::uint64_t bytes = 0;
     Duration took{0};
   };
@@ -218,11 +211,6 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   // Accessed only by the reactor thread.
   std::vector<LogRecord> queued_;
   std::uint64_t queued_bytes_ = 0;  // total encoded size of the records in `queued_`
-  std::size_t unwritten_ = 0;       // how many of `queued_` have already committed
-  TimePoint write_due_{};           // when those must be written
-  std::uint64_t appended_records_ = 0;
-  std::uint64_t written_records_ = 0;
-  std::uint64_t early_records_ = 0;  // `appended_records_` at the last commit before a write
   /// True if flush() was postponed because the WAL thread was behind. poll() retries it.
   bool flush_wanted_ = false;
   /// The number of bytes that the reactor is waiting for the WAL thread to write.

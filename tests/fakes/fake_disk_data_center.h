@@ -26,7 +26,6 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
 
   /// LogRecord::sync of the last record that append() accepted.
   bool last_record_syncs = false;
-  bool last_record_writes_behind = false;
   /// If false, flushed records are committed only by commit().
   bool commit_on_flush = true;
   /// If false, stores, loads, checkpoints and background jobs complete only through finish().
@@ -143,7 +142,6 @@ class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
     SEGUE_CHECK(last == last_index_.end() || record.index == last->second.next());
     last_index_[record.shard] = record.index;
     last_record_syncs = record.sync;
-    last_record_writes_behind = record.write_behind;
     std::string bodies;
     for (const SharedBytes& body : record.bodies) bodies.append(body.view());
     queued_.push_back({record.shard, record.epoch, record.index,

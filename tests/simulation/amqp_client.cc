@@ -127,13 +127,13 @@ void AmqpClient::send(MethodId method, Arguments arguments) {
   send_frame(FrameType::kMethod, is_for_connection ? 0 : 1, payload);
 }
 
-void AmqpClient::send_persistent_content(std::string_view body) {
+void AmqpClient::send_content(std::string_view body, bool is_persistent) {
   std::string header;
   router::append_number(header, router::amqp::kBasicClass, 2);
   router::append_number(header, 0, 2);  // the weight
   router::append_number(header, body.size(), 8);
   router::append_number(header, 0x1000, 2);  // only the delivery mode follows
-  router::append_number(header, 2, 1);
+  router::append_number(header, is_persistent ? 2 : 1, 1);
   send_frame(FrameType::kHeader, 1, header);
   constexpr std::size_t kPartBytes = kAmqpFrameMax - router::amqp::kFrameOverhead;
   for (std::size_t start = 0; start < body.size(); start += kPartBytes)

@@ -60,7 +60,7 @@ class AmqpClient : public Host {
   /// These add frames to the output, which is sent at the end of the loop iteration, or once it is
   /// large.
   void send(MethodId method, Arguments arguments);
-  void send_persistent_content(std::string_view body);
+  void send_content(std::string_view body, bool is_persistent);
   /// Returns true if a real client would now be blocked in a write.
   bool is_backed_up() const { return connection_->is_sending(); }
 

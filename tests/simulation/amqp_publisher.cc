@@ -26,7 +26,7 @@ void AmqpPublisher::publish() {
   last_ = ledger_.add(id(), plan_.queue.name, bytes);
   world_.trace(id(), "published " + ledger_.describe(last_));
   send(MethodId::kBasicPublish, {0, "", plan_.queue.name, false, false});
-  send_persistent_content(ledger_.body_of(last_));
+  send_content(ledger_.body_of(last_), /*is_persistent=*/true);
   ++published_;
   if (plan_.window > 0) unconfirmed_[published_] = last_;
   if (plan_.window == 0 && !plan_.is_expendable) ledger_.require(last_);

@@ -71,6 +71,8 @@ struct LinkServer::Peer {
   Link link;
   PeerIdentity identity;
   PeerOutbox outbox;
+  SentBodies sent_bodies;
+  ReceivedBodies received_bodies;
   std::int64_t hello_sent_at_ns = 0;  // see PeerHello.sent_at_ns
   std::string version;
   bool dirty = false;
@@ -239,6 +241,9 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
                    hello.memory_limit()};
   peer.hello_sent_at_ns = hello.sent_at_ns();
   peer.version = hello.version();
+  peer.sent_bodies = SentBodies(hello.remembered_body_bytes());
+  peer.received_bodies = ReceivedBodies(options_.remembered_body_bytes, body_account_);
+  reply.mutable_hello_ok()->set_remembered_body_bytes(options_.remembered_body_bytes);
   peer.state_sent_at = now_;
   peer.identity.link_id = options_.incarnation + id.value;
   reply.mutable_hello_ok()->set_link_id(peer.identity.link_id);
@@ -263,6 +268,10 @@ void LinkServer::on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame
       Link::Verdict::kAccept) {
     fail(peer, Status(Code::kStaleEpoch, "frames were lost in transit"), Notify::kPeer);
     return;
+  }
+  if (frame.has_body_references()) {
+    const Status restored = peer.received_bodies.restore(frame.body_references(), message.bodies);
+    if (!restored) return fail(peer, restored, Notify::kPeer);
   }
   peer.reconnects = frame.reconnects();
   if (frame.has_heartbeat() || refuse_other_catalog(peer, frame)) return;
@@ -487,7 +496,10 @@ void LinkServer::transmit(Peer& peer, v1::NodeFrame& frame,
   frame.mutable_link()->set_epoch(peer.link.epoch());
   frame.mutable_link()->set_sequence(peer.link.next_sequence(now_));
   frame.mutable_link()->set_acknowledged(peer.link.received());
-  if (!transport_.send_frame(peer.route, frame, bodies)) {
+  const auto send = [&](const auto& sent) {
+    return transport_.send_frame(peer.route, frame, sent);
+  };
+  if (!peer.sent_bodies.send(frame, bodies, now_, send)) {
     fail(peer, Status(Code::kResourceError, "the peer disconnected or stopped reading"),
          Notify::kNobody);
   }

@@ -16,6 +16,7 @@
 #include "common/catalog/catalog_state.h"
 #include "common/process/logging.h"
 #include "common/zmq/link.h"
+#include "common/zmq/link_bodies.h"
 #include "common/zmq/listener.h"
 #include "node/base/peer/lost_routers.h"
 #include "node/base/peer/peer_handler.h"
@@ -62,6 +63,7 @@ class LinkServer final : public PeerOutput {
     std::size_t deferred_bytes = 128ull << 20;
     std::uint32_t pid = 0;  // this node's process id, sent to peers in the handshake
     std::string machine = {};
+    std::uint64_t remembered_body_bytes = 0;  // for each link
   };
 
   /// The references must outlive this object.
@@ -69,6 +71,8 @@ class LinkServer final : public PeerOutput {
   ~LinkServer() override;
   /// Sets the receiver of peer events and frames. Call before the first poll().
   void set_handler(PeerHandler& handler) { handler_ = &handler; }
+  /// Counts the bodies that the links remember in `account`. Call before the first poll().
+  void count_bodies_in(MemoryAccount& account) { body_account_ = &account; }
 
   // ---- Event loop
 
@@ -147,6 +151,7 @@ class LinkServer final : public PeerOutput {
   Options options_;
   ServerTransport& transport_;
   PeerHandler* handler_ = nullptr;
+  MemoryAccount* body_account_ = nullptr;
   Logger& log_;
   TimePoint now_{};
   CatalogPosition applied_;

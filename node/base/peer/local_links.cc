@@ -87,6 +87,7 @@ class LocalLinks::Client final : public LinkTransport {
   }
   bool receive(WireMessage& message) override { return take_first(replies_, message); }
   std::string broken() override { return {}; }
+  bool is_local() const override { return true; }
   std::uint64_t received_bytes() override { return links_.received_bytes(route_); }
 
  private:

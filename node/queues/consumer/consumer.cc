@@ -188,12 +188,7 @@ std::uint64_t Consumer::overhead_of(const MessageRun& run, std::uint32_t count) 
 
 std::uint32_t Consumer::admits(const MessageRun& run) {
   // This limit comes first, so that the others look only at the messages that it admits.
-  std::uint32_t count = run.count;
-  if (!no_ack_ && prefetch_count_ > 0) {
-    const std::uint64_t used = unacked_.count();
-    const std::uint64_t room = prefetch_count_ > used ? prefetch_count_ - used : 0;
-    count = static_cast<std::uint32_t>(std::min<std::uint64_t>(count, room));
-  }
+  auto count = static_cast<std::uint32_t>(std::min<std::uint64_t>(run.count, prefetch_room()));
   const std::uint64_t overhead = overhead_of(run, count);
   if (window_bytes_ > 0 && count > 0) {
     const std::uint64_t used = window_.bytes();

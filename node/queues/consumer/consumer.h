@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <list>
 #include <memory>
@@ -129,6 +130,11 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
 
   /// Returns true if the prefetch limits and the window allow another delivery.
   bool has_own_credit() const;
+  /// Returns how many more deliveries the prefetch count allows.
+  std::uint64_t prefetch_room() const {
+    if (no_ack_ || prefetch_count_ == 0) return UINT64_MAX;
+    return prefetch_count_ - std::min<std::uint64_t>(unacked_.count(), prefetch_count_);
+  }
   /// Returns true if has_own_credit(), unless the consumer has to wait for the router's memory.
   bool has_credit() const { return has_own_credit() && !(claim_ && claim_->is_blocked()); }
   /// See CreditClaim::expects_grant().

@@ -24,6 +24,11 @@ class ConsumerRing {
   std::size_t front_group_size() const {
     return groups_.empty() ? 0 : groups_.begin()->second.size();
   }
+  /// Returns true if `messages` certainly fit the prefetch limits of the waiting consumers.
+  bool has_room_for(std::uint64_t messages) const {
+    return front() != nullptr &&
+           (messages <= front_group_size() || messages <= front()->prefetch_room());
+  }
   /// Moves the front consumer to the back of its priority group.
   void rotate();
 

@@ -43,6 +43,8 @@ class ExpiryState {
     rule_.edit() = {.ttl_ms = max_age_ms, .ignores_own_ttl = true};
   }
   bool knows_ttl() const { return knows_ttl_; }
+  /// Returns true if set_ttl() with this TTL would change nothing.
+  bool has_ttl(std::int64_t ttl_ms) const { return knows_ttl_ && rule_->ttl_ms == ttl_ms; }
   /// Writes the TTLs to a checkpoint, and reads them back.
   void save(v1::QueueState& state) const;
   void restore(const v1::QueueState& state);

@@ -60,6 +60,15 @@ void MessageBlocks::insert(const MessageRun& run) {
   }
 }
 
+void MessageBlocks::truncate(Sequence last) {
+  if (blocks_.empty() || blocks_.back().last() <= last) return;
+  Block& block = blocks_.back();
+  SEGUE_CHECK(block.first <= last);
+  memory_bytes_ -= block.bytes();
+  block.count = static_cast<std::uint32_t>(last.value - block.first.value + 1);
+  memory_bytes_ += block.bytes();
+}
+
 MessageBlocks::Settled MessageBlocks::settle(NumberRange range, Sequence counted_after) {
   Settled settled;
   for (std::size_t i = find(Sequence{range.first}); i < blocks_.size(); ++i) {
@@ -183,10 +192,10 @@ Sequence MessageBlocks::collect(Sequence after, Sequence through, std::uint64_t 
   for (std::size_t i = find(after.next()); i < blocks_.size() && bytes < max_bytes; ++i) {
     const Block& block = blocks_[i];
     if (block.first > through) break;
-    examined = block.last();
+    examined = std::min(block.last(), through);
     if (!block.batch) continue;
     const std::size_t before = runs.size();
-    live_runs(block, std::max(block.first, after.next()), block.last(), runs);
+    live_runs(block, std::max(block.first, after.next()), examined, runs);
     // Count the block towards `max_bytes` only if it contributed a message.
     if (runs.size() > before) bytes += block.bytes();
   }

@@ -28,6 +28,8 @@ class MessageBlocks {
 
   /// Appends the messages in `run`. Requires that their sequence numbers are above highest().
   void append(MessageRun run);
+  /// Lets append() use the sequences after `last` again. Requires that their messages are settled.
+  void truncate(Sequence last);
   /// Inserts the messages in `run` in sequence order, skipping those already in memory.
   void insert(const MessageRun& run);
 

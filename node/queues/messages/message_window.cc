@@ -41,6 +41,11 @@ std::uint64_t MessageWindow::settle(QueueId lane, NumberRange range, storage::Me
          disk.settle(lane, Sequence{range.first}, std::min(Sequence{range.last}, stored_through_));
 }
 
+void MessageWindow::release_uncommitted() {
+  end_ = std::min(end_, std::exchange(uncommitted_from_, kNoSequence));
+  if (has_memory()) messages_.edit().truncate(applied_through());
+}
+
 void MessageWindow::clear(Sequence end) {
   messages_ = {};
   forget_arrivals();
@@ -107,7 +112,7 @@ std::optional<std::int64_t> MessageWindow::arrival_ms(Sequence sequence) const {
 void MessageWindow::save_arrivals(v1::QueueState& state) const {
   ArrivalTimes all = *arrivals_;
   std::vector<MessageRun> unstored;
-  collect(stored_through_, UINT64_MAX, unstored);
+  messages_->collect(stored_through_, committed_through(), UINT64_MAX, unstored);
   for (const MessageRun& run : unstored) all.add(run.first, run.arrived_ms);
   all.save(state);
 }
@@ -138,7 +143,8 @@ std::vector<MessageRun> MessageWindow::begin_store(std::uint64_t max_bytes,
                                                    const ExpiryState& expiry) {
   SEGUE_CHECK(!storing_ && written_through_ == stored_through_ && stored_through_ < end_);
   std::vector<MessageRun> runs;
-  stored_through_ = messages_->collect(stored_through_, applied_through(), max_bytes, runs);
+  stored_through_ = messages_->collect(stored_through_, committed_through(), max_bytes, runs);
+  SEGUE_CHECK(stored_through_ <= committed_through());
   for (MessageRun& run : runs) {
     unstored_bytes_ -= run.body_bytes();
     run.delayed = expiry.in_delay_lane();

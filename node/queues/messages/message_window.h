@@ -17,6 +17,9 @@
 
 namespace segue::node {
 
+/// Is higher than the sequence number of any message.
+inline constexpr Sequence kNoSequence{UINT64_MAX};
+
 /// Tracks where a lane's unsettled messages are: in memory, on disk, or both. A long queue keeps
 /// only its head and its newest messages in memory. The messages in between, the gap, are only on
 /// disk.
@@ -27,12 +30,24 @@ namespace segue::node {
 /// The cursor, kept by LaneMessages, is the next sequence to deliver. A message is "stored" once
 /// its disk write is submitted, and "written" once that write completes.
 ///
-/// Invariant: written_through <= stored_through < end. Reactor thread only.
+/// Invariant: written_through <= stored_through <= committed_through < end. Reactor thread only.
 class MessageWindow {
  public:
-  /// Returns one past the sequence number of the newest committed message.
+  /// Returns one past the sequence number of the newest message.
   Sequence end() const { return end_; }
   Sequence applied_through() const { return Sequence{end_.value - 1}; }
+  /// Returns the last sequence number that the committed log has used. Only UnloggedMessages adds
+  /// later ones, which must not be stored.
+  Sequence committed_through() const {
+    return Sequence{std::min(end_, uncommitted_from_).value - 1};
+  }
+  /// Makes the next appended messages uncommitted.
+  void begin_uncommitted() { uncommitted_from_ = std::min(uncommitted_from_, end_); }
+  void commit_through(Sequence last) {
+    uncommitted_from_ = last.next() < end_ ? last.next() : kNoSequence;
+  }
+  /// Lets the log reuse the uncommitted sequence numbers. Requires that their messages are settled.
+  void release_uncommitted();
   /// Returns the messages that are in memory.
   const MessageBlocks& messages() const { return *messages_; }
   MessageBlocks& edit_messages() { return messages_.edit(); }
@@ -137,6 +152,7 @@ class MessageWindow {
   Lazy<MessageBlocks> messages_;
   Lazy<ArrivalTimes> arrivals_;
   Sequence end_{1};
+  Sequence uncommitted_from_ = kNoSequence;
   Sequence gap_begin_{0};
   Sequence gap_end_{0};
   /// The highest sequence number submitted for writing to disk. The write may still be in progress.

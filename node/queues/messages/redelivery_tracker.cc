@@ -30,8 +30,8 @@ std::uint32_t RedeliveryTracker::delivery_count(Sequence sequence) const {
   return counts_->applied.of(sequence.value) + counts_->proposed.of(sequence.value);
 }
 
-void RedeliveryTracker::save(v1::QueueState& state) const {
-  state.set_delivery_watermark(watermark_.value);
+void RedeliveryTracker::save(v1::QueueState& state, Sequence committed) const {
+  state.set_delivery_watermark(std::min(watermark_, committed).value);
   for (const auto& [first, span] : counts_->applied.spans()) {
     v1::CountedRange& range = *state.add_delivery_counts();
     range.set_first(first);

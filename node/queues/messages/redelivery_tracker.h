@@ -24,6 +24,7 @@ class RedeliveryTracker {
   /// Returns the committed delivery watermark: the highest sequence that the queue may deliver.
   Sequence watermark() const { return watermark_; }
   void raise_watermark(Sequence watermark) { watermark_ = std::max(watermark_, watermark); }
+  void limit_watermark(Sequence watermark) { watermark_ = std::min(watermark_, watermark); }
   /// Ends recovery. Flags every message that may have been delivered before the restart as
   /// redelivered.
   void finish_replay() { recovered_watermark_ = watermark_; }
@@ -59,7 +60,8 @@ class RedeliveryTracker {
   /// Returns how many of those ended with OUTCOME_RETRY.
   std::uint32_t retry_count(Sequence sequence) const { return counts_->retried.of(sequence.value); }
 
-  void save(v1::QueueState& state) const;
+  /// Saves the state of the messages through `committed`.
+  void save(v1::QueueState& state, Sequence committed) const;
   void restore(const v1::QueueState& state);
   /// Save and restore the redelivered flags that the log does not imply.
   void hand_over(v1::LaneHandover& saved) const;

@@ -81,6 +81,7 @@ struct DiskBackedParts {
                 gate,
                 clock,
                 unflushed,
+                unlogged,
                 options.first_dead_number,
                 options.ack_delay,
                 options.replicated_ack_delay,
@@ -125,6 +126,7 @@ struct DiskBackedParts {
 
   storage::DiskDataCenter& disk;
   std::vector<ShardSettler*> unflushed;
+  UnloggedTotals unlogged;
   ShardContext context;
   ShardTable shards;
   DamageDetector damage;
@@ -246,6 +248,10 @@ struct MemoryDataCenter::Parts {
     Duration soonest = std::min(unused.next_in(), open().streams.next_read_in());
     for (const ShardSettler* settler : open().unflushed)
       soonest = std::min(soonest, settler->flush_due_in());
+    for (const UnloggedMessages* messages : open().unlogged.shards) {
+      if (const TimePoint due = messages->next_timer(); due != TimePoint::max())
+        soonest = std::min(soonest, std::max(due - clock.now, Duration::zero()));
+    }
     const std::int64_t next_ms =
         std::min({open().delays.next_ms(), queues.backoff_timers().next_ms(),
                   catalog_loaded ? queues.head_timers().next_ms() : kNever});
@@ -666,6 +672,10 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
 
 void MemoryDataCenter::log_settlements() {
   DiskBackedParts& open = parts_->open();
+  std::erase_if(open.unlogged.shards, [](UnloggedMessages* messages) {
+    messages->log_due();
+    return messages->next_timer() == TimePoint::max();
+  });
   for (ShardSettler* settler : std::exchange(open.unflushed, {})) settler->flush_if_due();
   ++open.context.write_number;
 }
@@ -730,6 +740,7 @@ std::optional<Duration> MemoryDataCenter::next_timer_in() const {
 void MemoryDataCenter::begin_shutdown(std::function<void()> done) {
   parts_->open().backups.abandon("the node is stopping");
   for (const auto& [id, shard] : parts_->open().shards.all()) {
+    if (!shard->unlogged.log_all()) shard->unlogged.abandon();
     shard->settler.flush();
     shard->settler.drops().flush();
   }
@@ -742,6 +753,10 @@ void MemoryDataCenter::on_memory_measured(std::uint64_t bytes) {
 
 std::uint64_t MemoryDataCenter::message_bytes() const {
   return parts_->memory.used();
+}
+
+MemoryAccount& MemoryDataCenter::account() {
+  return parts_->memory.account();
 }
 
 std::string MemoryDataCenter::memory_shortage() const {

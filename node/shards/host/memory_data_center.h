@@ -11,6 +11,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/ids.h"
+#include "common/base/memory_account.h"
 #include "common/base/step.h"
 #include "common/config/config.h"
 #include "common/process/logging.h"
@@ -189,6 +190,8 @@ class MemoryDataCenter {
   void on_memory_measured(std::uint64_t bytes);
   /// Returns the memory that is counted for messages.
   std::uint64_t message_bytes() const;
+  /// Returns the account that counts it.
+  MemoryAccount& account();
   /// Returns why the catalog must not grow, or an empty string if there is enough memory.
   std::string memory_shortage() const;
   /// Returns true while publishes are refused.

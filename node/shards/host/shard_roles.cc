@@ -242,7 +242,7 @@ Result<v1::ShardHandover> ShardRoles::seal(ShardId id, const SealCommand& seal) 
   parts_.tasks.finish_all();
   parts_.context.holds_removals = false;
   shard.settler.flush();
-  if (shard.settler.has_unflushed()) {
+  if (!shard.unlogged.log_all() || shard.settler.has_unflushed()) {
     return Status(Code::kNoSpace,
                   fmt::format("cannot seal shard {}: the write-ahead log is full", id.value));
   }
@@ -265,6 +265,7 @@ v1::ShardHandover ShardRoles::stop_serving(Shard& shard) {
   *handover.mutable_delivery() = parts_.traffic.stop(shard.state.id(), queues);
   if (policies_ != nullptr) policies_->remove_shard(shard.state.id());
   shard.settler.drops().flush();
+  shard.unlogged.abandon();
   shard.state.stop_serving(handover);
   return handover;
 }
@@ -293,8 +294,9 @@ std::optional<v1::ShardHandover> ShardRoles::pause(ShardId id) {
   parts_.tasks.finish_all();
   parts_.context.holds_removals = false;
   shard.settler.flush();
+  const bool is_logged = shard.unlogged.log_all() && !shard.settler.has_unflushed();
   v1::ShardHandover handover = stop_serving(shard);
-  if (!shard.settler.has_unflushed()) return handover;
+  if (is_logged) return handover;
   for (const DeferredReply& reply : shard.settler.abandon()) answer_unknown(id, reply);
   return std::nullopt;
 }

@@ -17,7 +17,6 @@ struct Proposal {
   /// If true, the command may use the WAL's reserved space. The reserve lets acks be logged even
   /// when the disk is full.
   bool uses_reserve = false;
-  bool write_behind = false;  // see storage::LogRecord; a replicated log ignores it
 };
 
 /// The log of one shard. The leader proposes commands. Committed commands are applied in order on

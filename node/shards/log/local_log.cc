@@ -13,7 +13,6 @@ Result<LogIndex> LocalLog::propose(Proposal proposal) {
   record.bodies = std::move(proposal.bodies);
   record.sync = proposal.sync;
   record.uses_reserve = proposal.uses_reserve;
-  record.write_behind = proposal.write_behind;
   SEGUE_RETURN_IF_ERROR(disk_.append(std::move(record)));
   last_ = last_.next();
   return last_;

@@ -64,6 +64,8 @@ struct EnqueueCommand {
   /// enqueues messages that have become due.
   QueueRanges taken{};
   std::vector<PartialRefusal> refusals = {};
+  /// True if the leader's queues have the messages already. Not part of the encoding.
+  bool was_unlogged = false;
 };
 
 struct SettleCommand {

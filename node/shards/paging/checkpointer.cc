@@ -106,14 +106,14 @@ void Checkpointer::begin(ShardStateMachine& shard) {
   current_->applied = shard.applied();
   current_->state = shard.snapshot();
   for (const Lane* lane : shard.lanes()) {
-    const NumberRange applied{1, lane->messages.window().applied_through().value};
+    const NumberRange applied{1, lane->messages.window().committed_through().value};
     if (lane->logged() && lane->messages.in_backoff() > 0)
       current_->unsaved_backoffs.emplace_back(lane->messages.id(), applied);
   }
   auto& unstored = shard.unstored();
   for (std::size_t i = unstored.size(); i-- > 0;) {
     Lane& lane = unstored[i];
-    const Sequence through = lane.messages.window().applied_through();
+    const Sequence through = lane.messages.window().committed_through();
     if (!lane.logged() || lane.messages.window().is_written(through)) {
       unstored.remove(lane);
     } else {

@@ -68,7 +68,7 @@ void Spiller::spill() {
     freed += lane->messages.window().evict_after(lane->messages.cursor(), window);
     if (lane->messages.window().has_unstored()) {
       flushing += lane->messages.window().unstored_bytes();
-      flusher_.request_flush(*lane, lane->messages.window().applied_through());
+      flusher_.request_flush(*lane, lane->messages.window().committed_through());
     }
   }
   for (Lane* lane : queues) {

@@ -8,9 +8,9 @@ namespace segue::node {
 namespace {
 
 TEST(QueueTable, AnIdleQueueIsSmall) {
-  // These are the largest sizes that fit into blocks of 384 and 640 bytes.
-  EXPECT_LE(sizeof(Lane), 376u);
-  EXPECT_LE(sizeof(Queue), 632u);
+  // These are the largest sizes that fit into blocks of 400 and 656 bytes.
+  EXPECT_LE(sizeof(Lane), 392u);
+  EXPECT_LE(sizeof(Queue), 648u);
 }
 
 TEST(QueueTable, ListsContainEachQueueOnceAndDropErasedQueues) {

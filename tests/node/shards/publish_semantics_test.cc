@@ -47,11 +47,10 @@ TEST_F(PublishSemantics, S02_AMessageThatNobodyAwaitsSkipsTheSyncUnlessOthersDep
     return synced;
   };
   declare(1);
-  subscribe(1, 1);
-  EXPECT_FALSE(syncs(1));
-  EXPECT_EQ(take_bodies(1), (Bodies{"a"}));
   publish({"b"}, {1});
   EXPECT_TRUE(disk.last_record_syncs);
+  EXPECT_FALSE(syncs(1));
+  EXPECT_EQ(drain(), (Bodies{"b", "a"}));
 
   declare(2);
   publish({"persistent"}, {2});
@@ -63,28 +62,6 @@ TEST_F(PublishSemantics, S02_AMessageThatNobodyAwaitsSkipsTheSyncUnlessOthersDep
   (*definition.mutable_arguments())["x-deduplication-window"].set_int_value(1000);
   center->add_queue(definition);
   EXPECT_TRUE(syncs(3));
-}
-
-TEST_F(PublishSemantics, S02_OnlyAMessageThatGoesStraightToAConsumerIsWrittenBehind) {
-  const auto writes_behind = [this](const std::vector<std::uint64_t>& queues, bool skips_sync) {
-    v1::ShardPublish message = publish_of({"a"}, queues);
-    message.set_batch_id(++last_batch);
-    message.set_skips_sync(skips_sync);
-    center->on_publish(kRouter, message, joined({"a"}));
-    const bool result = disk.last_record_writes_behind;
-    run_until_idle();
-    return result;
-  };
-  options.durability_sync = false;
-  open();
-  declare(1);
-  declare(2);
-  subscribe(1, 1, Terms{.prefetch = 4});
-  EXPECT_TRUE(writes_behind({1}, true));
-  EXPECT_FALSE(writes_behind({1}, false)) << "a client waits for its confirm";
-  EXPECT_FALSE(writes_behind({1, 2}, true)) << "one queue has no consumer";
-  EXPECT_TRUE(writes_behind({1}, true));
-  EXPECT_FALSE(writes_behind({1}, true)) << "the consumer is at its prefetch limit";
 }
 
 TEST_F(PublishSemantics, S02_AnAckWaitsBrieflyToShareTheWriteOfAPublish) {

@@ -55,8 +55,9 @@ class ReplicaLogTest : public ::testing::Test {
   AdmissionControl admission_{memory_, 0, 1 << 20};
   LoopTime clock_;
   std::vector<ShardSettler*> unflushed_;
-  ShardContext context_{disk_,   queues_,    output_, logger_.logger(),
-                        memory_, admission_, clock_,  unflushed_};
+  UnloggedTotals unlogged_;
+  ShardContext context_{disk_,      queues_, output_,    logger_.logger(), memory_,
+                        admission_, clock_,  unflushed_, unlogged_};
   ReplicaLogs logs_;
   std::unique_ptr<Shard> shard_ = std::make_unique<Shard>(ShardId{0}, context_, logs_);
 };

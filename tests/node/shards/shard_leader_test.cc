@@ -25,7 +25,9 @@ struct ShardReplica {
   AdmissionControl admission{memory, 0, 1 << 20};
   LoopTime clock;
   std::vector<ShardSettler*> unflushed;
-  ShardContext context{disk, queues, output, logger.logger(), memory, admission, clock, unflushed};
+  UnloggedTotals unlogged;
+  ShardContext context{disk,      queues, output,    logger.logger(), memory,
+                       admission, clock,  unflushed, unlogged};
   ShardStateMachine state{ShardId{0}, context};
 };
 
@@ -43,11 +45,12 @@ class ShardLeaderTest : public ::testing::Test {
   Status enqueue(std::size_t count) {
     EnqueuePlan plan(replica.state, replica.context, make_batch(count, 10), true);
     plan.offer(queue, {});
-    return plan.propose(leader, {});
+    return plan.propose(leader, unlogged, {});
   }
 
   ShardReplica replica;
   ShardLeader leader{replica.state, replica.context};
+  UnloggedMessages unlogged{replica.state, leader, replica.context};
   Queue& queue = *replica.state.add_lane(QueueId{1}).as_queue();
   FakeCommandLog* log = nullptr;
 };
@@ -76,7 +79,7 @@ class ReplicatedAckTest : public ShardLeaderTest {
     ++replica.context.write_number;
   }
 
-  ShardSettler settler{leader, replica.context};
+  ShardSettler settler{leader, unlogged, replica.context};
 };
 
 TEST_F(ReplicatedAckTest, WaitsForTheNextEntryEvenAcrossATick) {

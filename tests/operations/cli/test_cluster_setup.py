@@ -362,6 +362,36 @@ def test_install_asks_before_it_replaces_data_or_edits(machine, directory, tmp_p
     machine("grep edited /etc/segue/cluster.yaml", status=1)
 
 
+OLD_NODE = """
+import subprocess, sys, zmq
+sys.path.append(sys.argv[1])
+from native_session import peer
+with zmq.Context() as context, context.socket(zmq.ROUTER) as socket:
+    socket.curve_server, socket.linger = True, 0
+    socket.curve_secretkey = next(line.split()[1] for line in open("/etc/segue/cluster.key", "rb") if line[:6] == b"secret")
+    socket.bind("tcp://10.9.0.2:7411")
+    install = subprocess.Popen(["segue", "cluster", "install", "segue-cluster/10.9.0.1.bundle"])
+    while install.poll() is None:
+        if socket.poll(20):
+            refusal = peer.NodeFrame(version="1.0.0 (cluster protocol 4)", close={"code": 530})
+            socket.send_multipart([socket.recv_multipart()[0], refusal.SerializeToString()])
+sys.exit(install.returncode)
+"""
+
+
+def test_install_changes_nothing_while_a_node_has_another_cluster_protocol(machine, directory, tmp_path):
+    (tmp_path / "etcd.yaml").write_text("endpoints: [https://etcd1:2379]\n")
+    directory.init("10.9.0.1", "10.9.0.2", "10.9.0.3", "--etcd", "etcd.yaml")
+    machine("segue cluster install segue-cluster/10.9.0.1.bundle && ip address add 10.9.0.2/32 dev lo")
+    (tmp_path / "systemctl.log").unlink()
+    before = machine("cat /etc/segue/machine.pem")
+    directory.init("--renew")
+    (tmp_path / "old_node.py").write_text(OLD_NODE)
+    refusal = machine(f"SEGUE_BIN={BIN} /usr/bin/python3 -B old_node.py {SOURCE}/tests/operations/support", status=1)
+    assert "node n2 runs 1.0.0 (cluster protocol 4)" in refusal and "upgrade-all-at-once" in refusal
+    assert not (tmp_path / "systemctl.log").exists() and machine("cat /etc/segue/machine.pem") == before
+
+
 def test_install_does_not_found_a_second_cluster_on_replacement_machines(machine, directory, tmp_path):
     directory.init("10.9.0.2", "10.9.0.3", "10.9.0.4")
     directory.init("10.9.0.1", "--remove", "10.9.0.4")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from amqp_load import Load
-from cluster import TIMEOUT, eventually
+from cluster import BIN, TIMEOUT, eventually
 from queue_helpers import open_channel
 
 OLD = Path(os.environ["SEGUE_OLD_BIN"])
@@ -48,23 +48,29 @@ def wait_until_healthy(cluster):
     eventually(lambda: cluster.spawn("status").wait(TIMEOUT) == 0)
 
 
-@pytest.mark.parametrize("order", [MEMBERS, MEMBERS[::-1]], ids=["routers_first", "nodes_first"])
-def test_a_rolling_upgrade_keeps_serving_and_loses_nothing(load, order, tmp_path):
+def test_an_upgrade_of_all_processes_at_once_loses_nothing(load, tmp_path):
     cluster = load.cluster
     wait_until_healthy(cluster)
     subprocess.run([OLD / "segue", "backup", "--online", tmp_path / "backup", "--router", cluster.endpoint()],
                    check=True, timeout=TIMEOUT)
-    for name in order:
+    for name in MEMBERS:
         subprocess.run([*cluster.command(name), "--check"], check=True, timeout=TIMEOUT)
+    doctor = subprocess.run([BIN / "segue", "doctor", "--config", cluster.config_file], capture_output=True, text=True,
+                            timeout=TIMEOUT)
+    assert "#upgrade-all-at-once" in doctor.stdout
 
-    for name in order:
+    # A node that is upgraded alone is refused, and harms nothing.
+    assert cluster.stop("n3") == 0, cluster.log("n3")
+    cluster.start("n3", wait=False)
+    cluster.wait_for_log("n1", "upgrade all routers and nodes")
+    wait_for_confirms(load)
+
+    for name in MEMBERS:
         assert cluster.stop(name) == 0, cluster.log(name)
-        wait_for_confirms(load)  # the other processes serve every queue meanwhile
-        cluster.start(name)
-        cluster.wait_for_log(name, "event=node_ready" if name.startswith("n") else "event=node_up")
-        load.find_routers()
-        wait_until_healthy(cluster)
-        wait_for_confirms(load)
+    cluster.start_all()
+    load.find_routers()
+    wait_until_healthy(cluster)
+    wait_for_confirms(load)
 
     assert "different versions" not in cluster.segue("status")
     for queue in KEPT:

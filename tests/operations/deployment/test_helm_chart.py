@@ -427,6 +427,17 @@ def test_a_job_that_runs_after_the_other_objects_are_applied_converts_nothing(re
     assert ("segue-etcd" in job.secrets()) != has_run
 
 
+@pytest.mark.parametrize("running", [{}, {"cluster-protocol": "4"}], ids=["unrecorded", "older"])
+def test_an_upgrade_to_another_cluster_protocol_is_refused_until_the_release_is_uninstalled(render, job, running):
+    job.apply(objects := render())
+    source = (SOURCE / "common/zmq/cluster_protocol.h").read_text()
+    assert f"kClusterProtocolVersion = {job.config_map['cluster-protocol']};" in source
+    job.config_map = {"cluster.yaml": job.config_map["cluster.yaml"], **running}
+    assert "upgrade-all-at-once" in job.refusal(objects)
+    job.config_map = {}
+    job.apply(objects)
+
+
 def test_an_upgrade_does_not_drop_the_replicas_by_itself(render, job):
     job.apply(render())
     for options in OLD_DEFAULT, ONE_COPY, ("--set", "nodes.replicas=2"):

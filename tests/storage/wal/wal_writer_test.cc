@@ -76,65 +76,6 @@ TEST(WalWriter, LeavesAcknowledgementsToItsThread) {
   EXPECT_TRUE(eventually([&] { return woken == 1; }));
 }
 
-class WalWriteBehindTest : public ::testing::Test {
- protected:
-  WalWriteBehindTest() {
-    wal_.options.inline_bytes = 8192;
-    wal_.options.clock = &clock_;
-    wal_.options.may_write = [] { return true; };  // no thread, so that nothing races the clock
-    EXPECT_TRUE(wal_.open());
-    commit_behind(1);
-    commit_behind(2);
-  }
-
-  void commit_behind(std::uint64_t index, std::string body = "body") {
-    LogRecord record = WalHarness::record(1, index, std::move(body), /*sync=*/false);
-    record.write_behind = true;
-    EXPECT_TRUE(wal_.write(std::move(record)));
-  }
-  std::size_t survivors_of_a_kill() {
-    wal_.kill();
-    EXPECT_TRUE(wal_.open());
-    return wal_.replayed[kOne].size();
-  }
-
-  ManualClock clock_;
-  WalHarness wal_;
-};
-
-TEST_F(WalWriteBehindTest, RecordsCommitBeforeTheyAreWritten) {
-  EXPECT_EQ(survivors_of_a_kill(), 0u);
-}
-
-TEST_F(WalWriteBehindTest, ALaterFlushWritesThem) {
-  clock_.advance(std::chrono::milliseconds(10));
-  wal_.wal->flush();
-  EXPECT_EQ(survivors_of_a_kill(), 2u);
-}
-
-TEST_F(WalWriteBehindTest, ABackupCanTellWhenTheyAreWritten) {
-  EXPECT_EQ(wal_.wal->committed_records(), 2u);
-  EXPECT_EQ(wal_.wal->written_records(), 0u);
-  clock_.advance(std::chrono::milliseconds(10));
-  wal_.wal->flush();
-  EXPECT_EQ(wal_.wal->written_records(), 2u);
-}
-
-TEST_F(WalWriteBehindTest, AnyOtherRecordWritesThem) {
-  ASSERT_TRUE(wal_.write(WalHarness::record(2, 1, "body", /*sync=*/false)));
-  EXPECT_EQ(survivors_of_a_kill(), 2u);
-}
-
-TEST_F(WalWriteBehindTest, TheirSizeIsLimited) {
-  commit_behind(3, std::string(8192, 'x'));
-  EXPECT_EQ(survivors_of_a_kill(), 3u);
-}
-
-TEST_F(WalWriteBehindTest, StoppingWritesThem) {
-  ASSERT_TRUE(wal_.wal->stop());
-  EXPECT_EQ(survivors_of_a_kill(), 2u);
-}
-
 TEST(WalWriter, SyncsOnlyOnItsThreadOnceInlineWritesAreStopped) {
   WalHarness wal;
   wal.options.inline_bytes = 65536;

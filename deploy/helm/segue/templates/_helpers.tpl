@@ -50,6 +50,9 @@ labels:
 {{- toJson $ports }}
 {{- end }}
 
+{{/* The image's cluster protocol. Routers and nodes with different ones refuse each other. */}}
+{{- define "segue.clusterProtocol" }}5{{ end }}
+
 {{/* The number of copies. Whether `auto` suits an existing release is for the setup Job to decide. */}}
 {{- define "segue.factor" -}}
 {{- $hasOwnEtcd := and (not .Values.etcd.endpoints) (not (empty .Values.etcd.replicas)) }}

@@ -19,6 +19,7 @@ kind: ConfigMap
 metadata:
   {{- include "segue.metadata" (dict "root" .) | nindent 2 }}
 data:
+  cluster-protocol: {{ include "segue.clusterProtocol" . | quote }}
   cluster.yaml: |
     {{- include "segue.clusterFile" . | nindent 4 }}
 {{- with include "segue.definitions" . }}
