@@ -345,8 +345,10 @@ class Doctor {
     for (const auto& [id, state] : states)
       routers.insert(state.routers().begin(), state.routers().end());
     check_silent_nodes(silent, routers);
+    const auto is_refused = [](const auto& member) { return has_other_protocol(member.second); };
     if (!states.empty()) {
-      check_reports(states, routers);
+      // The nodes that refuse this program could not report their routers.
+      if (std::ranges::none_of(versions, is_refused)) check_reports(states, routers);
       finish("clocks", "the nodes that answer have this machine's time");
     }
     finish("peers", "all nodes can be reached, and all routers are connected");

@@ -252,18 +252,11 @@ void define_internal_queue(v1::QueueDefinition& queue) {
   arguments[std::string(kKeySource.name)].set_string_value("routing-key");
 }
 
-/// Keeps the exclusive queues of one router on one shard, so that a broadcast to them crosses one
-/// link. The routers take the nodes in turn.
-ShardId shard_for_new_queue(const CatalogState& state, const v1::QueueDefinition& queue,
-                            const std::string& router) {
-  if (!queue.exclusive()) return shard_of(queue.vhost(), queue.name(), state.shard_count());
-  const std::vector<ShardId>& shards = state.exclusive_queue_shards();
-  const auto& routers = state.routers().endpoints();
-  if (routers.count(router) == 0)
-    return shards[shard_of("", router, static_cast<std::uint16_t>(shards.size())).value];
-  const auto is_earlier = [&](const auto& other) { return other.first < router; };
-  const auto earlier = std::count_if(routers.begin(), routers.end(), is_earlier);
-  return shards[static_cast<std::size_t>(earlier) % shards.size()];
+/// The router chooses the shard of an exclusive queue, because it knows which nodes it reaches.
+ShardId shard_for_new_queue(const CatalogState& state, const v1::QueueDefinition& queue) {
+  if (queue.exclusive() && queue.shard() < state.shard_count())
+    return ShardId(static_cast<std::uint16_t>(queue.shard()));
+  return shard_of(queue.vhost(), queue.name(), state.shard_count());
 }
 
 /// Updates the arguments of `decision.queue`, unless they are the same.
@@ -462,7 +455,7 @@ Status CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQ
                   fmt::format("the cluster has used up its {} queue numbers", kQueueIdLimit));
   }
   wanted.set_id(state.next_queue_id());
-  wanted.set_shard(shard_for_new_queue(state, wanted, asker.router_id()).value);
+  wanted.set_shard(shard_for_new_queue(state, wanted).value);
   wanted.set_default_delivery_limit(is_quorum(wanted));
   wanted.clear_owner();
   wanted.clear_partitions();

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "common/base/sharding.h"
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -11,6 +12,26 @@ namespace {
 
 // A request is given up after this many failed links, in case it causes the failures itself.
 constexpr int kMaxLinksLost = 3;
+
+/// Keeps the exclusive queues of one router on one shard, so that a broadcast to them crosses one
+/// link. The routers take the nodes in turn, and pass over those that are down.
+ShardId shard_for_exclusive_queue(const CatalogState& catalog, NodeTable& nodes,
+                                  const std::string& router) {
+  const std::vector<ShardId>& shards = catalog.exclusive_queue_shards();
+  if (shards.empty()) return ShardId(0);
+  const auto& routers = catalog.routers().endpoints();
+  const auto is_earlier = [&](const auto& other) { return other.first < router; };
+  const std::size_t first =
+      routers.count(router) > 0
+          ? static_cast<std::size_t>(std::count_if(routers.begin(), routers.end(), is_earlier))
+          : shard_of("", router, kMaxShards).value;
+  for (std::size_t turn = first; turn < first + shards.size(); ++turn) {
+    const ShardId shard = shards[turn % shards.size()];
+    const Node* const node = nodes.find(catalog.node_of(shard));
+    if (node != nullptr && node->up) return shard;
+  }
+  return shards[first % shards.size()];
+}
 
 }  // namespace
 
@@ -32,6 +53,10 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
         "this router cannot verify permissions for catalog changes yet: the catalog leader (see "
         "segue status) is down, or its data directory was lost or is an old copy");
     return callback(refused);
+  }
+  if (operation.declare_queue().queue().exclusive()) {
+    operation.mutable_declare_queue()->mutable_queue()->set_shard(
+        shard_for_exclusive_queue(catalog_, nodes_, operation.asker().router_id()).value);
   }
   // The leader measures only its own memory, so pass on the shortage of any other process.
   for (const auto& [name, node] : nodes_.all()) {

@@ -103,7 +103,8 @@ void SessionCore::open_for_status(Session& session) {
 
 void SessionCore::close_without_catalog(Session& session) {
   std::string reason =
-      "the router is up, but no node has sent it the catalog yet; check that the nodes are running";
+      "the router is up, but no node has sent it the catalog yet; check that the nodes are "
+      "running, and have this router's version";
   if (leaders_.catalog_is_lost()) reason = kEmptyNodesProblem;
   if (catalog_.ready()) reason = "this router has now received the catalog; reconnect";
   session.close(Code::kCatalogUnavailable, std::move(reason));

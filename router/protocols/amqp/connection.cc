@@ -99,7 +99,8 @@ Status Connection::check_ready() const {
   SEGUE_RETURN_IF_ERROR(context_.services.core.check_accepting());
   if (context_.services.catalog.ready()) return {};
   return Status(Code::kCatalogUnavailable,
-                "no node has sent this router the catalog yet; check that the nodes are running");
+                "no node has sent this router the catalog yet; check that the nodes are running, "
+                "and have this router's version");
 }
 
 Step Connection::read_protocol_header() {

@@ -61,11 +61,6 @@ class QueuePlacementTest : public CatalogRulesTest {
  protected:
   QueuePlacementTest() {
     for (std::uint32_t shard = 0; shard < 8; ++shard) place(shard, shard < 3 ? "a" : "b");
-    v1::CatalogEntry entry;
-    entry.set_index(state_.index().value + 1);
-    auto& routers = *entry.add_changes()->mutable_routers_set()->mutable_endpoints();
-    for (const char* id : {"r0", "r1", "r2"}) routers[id] = "tcp://host:1";
-    state_.apply(entry);
   }
 
   void place(std::uint32_t shard, const std::string& home, const std::string& leader = "") {
@@ -77,40 +72,37 @@ class QueuePlacementTest : public CatalogRulesTest {
     record.set_node(leader.empty() ? home : leader);
     state_.apply(entry);
   }
-  /// Declares and deletes 90 queues through that many routers, and returns their shards.
-  std::set<std::uint32_t> shards_of_new_queues(bool exclusive, int routers = 3) {
+  std::set<std::uint32_t> exclusive_queue_shards() const {
     std::set<std::uint32_t> shards;
-    for (int i = 0; i < 90; ++i) {
-      v1::CatalogOperation operation = declare_queue("q" + std::to_string(i));
-      operation.mutable_declare_queue()->mutable_queue()->set_exclusive(exclusive);
-      operation.mutable_asker()->set_router_id("r" + std::to_string(i % routers));
-      const v1::QueueDefinition queue = run(operation).queue;
-      shards.insert(queue.shard());
-      v1::CatalogOperation deletion = delete_queue(queue.name());
-      *deletion.mutable_asker() = operation.asker();
-      run(deletion);
-    }
+    for (const ShardId shard : state_.exclusive_queue_shards()) shards.insert(shard.value);
     return shards;
+  }
+  /// Declares and deletes a queue, and returns the shard that it had.
+  std::uint32_t shard_of_new_queue(bool exclusive, std::uint32_t wanted_shard) {
+    v1::CatalogOperation operation = declare_queue("q");
+    operation.mutable_declare_queue()->mutable_queue()->set_exclusive(exclusive);
+    operation.mutable_declare_queue()->mutable_queue()->set_shard(wanted_shard);
+    const std::uint32_t shard = run(operation).queue.shard();
+    run(delete_queue("q"));
+    return shard;
   }
 };
 
-TEST_F(QueuePlacementTest, ExclusiveQueuesShareOneShardOfEachNode) {
-  EXPECT_EQ(shards_of_new_queues(/*exclusive=*/true), (std::set<std::uint32_t>{0, 3}));
-  EXPECT_EQ(shards_of_new_queues(/*exclusive=*/false).size(), 8u);
-}
-
-TEST_F(QueuePlacementTest, TheExclusiveQueuesOfARouterStayTogether) {
-  EXPECT_EQ(shards_of_new_queues(/*exclusive=*/true, /*routers=*/1).size(), 1u);
-  EXPECT_EQ(shards_of_new_queues(/*exclusive=*/true, /*routers=*/2).size(), 2u);
+TEST_F(QueuePlacementTest, ARouterChoosesTheShardOnlyOfAnExclusiveQueue) {
+  for (std::uint32_t shard = 0; shard < 8; ++shard) {
+    EXPECT_EQ(shard_of_new_queue(/*exclusive=*/true, shard), shard);
+    EXPECT_EQ(shard_of_new_queue(/*exclusive=*/false, shard), shard_of_new_queue(false, 0));
+  }
+  EXPECT_LT(shard_of_new_queue(/*exclusive=*/true, 8), 8u);
 }
 
 TEST_F(QueuePlacementTest, ExclusiveQueuesFollowMovesButNotFailovers) {
   place(3, "b", /*leader=*/"a");
-  EXPECT_EQ(shards_of_new_queues(true), (std::set<std::uint32_t>{0, 3}));
+  EXPECT_EQ(exclusive_queue_shards(), (std::set<std::uint32_t>{0, 3}));
   place(6, "c");
-  EXPECT_EQ(shards_of_new_queues(true), (std::set<std::uint32_t>{0, 3, 6}));
+  EXPECT_EQ(exclusive_queue_shards(), (std::set<std::uint32_t>{0, 3, 6}));
   for (std::uint32_t shard = 0; shard < 3; ++shard) place(shard, "c");
-  EXPECT_EQ(shards_of_new_queues(true), (std::set<std::uint32_t>{0, 3}));
+  EXPECT_EQ(exclusive_queue_shards(), (std::set<std::uint32_t>{0, 3}));
 }
 
 TEST_F(CatalogRulesTest, IdenticalRedeclareSucceeds) {

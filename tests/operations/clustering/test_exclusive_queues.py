@@ -5,6 +5,7 @@ import threading
 import pytest
 from pika import spec
 
+from amqp_client import Connection
 from cluster import eventually
 from queue_helpers import open_channel, status, take
 
@@ -26,23 +27,24 @@ def confirming_channel(cluster):
 
 
 def test_new_queues_follow_the_nodes_and_old_ones_stay(make_cluster):
-    cluster = make_cluster(nodes=3, replicas=2, settings={"shards": 12, "replication": {"min_in_sync": 1}})
-    channel, publisher = open_channel(cluster), confirming_channel(cluster)
+    cluster = make_cluster(nodes=3, routers=4, replicas=2, settings={"shards": 12, "replication": {"min_in_sync": 1}})
+    channels = [Connection(cluster.address(router["id"], "amqp")).channel() for router in cluster.config["routers"]]
+    publisher = confirming_channel(cluster)
     shards, sent = {}, 0
 
     def add_queues():
         """Returns the homes of the shards that 60 new queues get. Checks that a broadcast reaches all queues."""
         nonlocal sent
         names = [f"q{len(shards) + number}" for number in range(60)]
-        subscribe(channel, names)
+        for number, channel in enumerate(channels):
+            subscribe(channel, names[number::4])
         shards.update({name: status(cluster, name)["shard"] for name in names})
+        assert all(len({shards[name] for name in names[number::4]}) == 1 for number in range(4))
         publisher.publish("all", b"news", exchange="amq.direct")
         sent += 1
         assert not publisher.await_confirms([sent])
-        messages = take(channel, len(shards), ack=False)
+        messages = [message for channel in channels for message in take(channel, len(shards) // 4)]
         assert {message.method.consumer_tag for message in messages} == set(shards)
-        for message in messages:
-            channel.ack(message.method.delivery_tag)
         assert {name: status(cluster, name)["shard"] for name in shards} == shards
         return homes_of({shards[name] for name in names})
 
@@ -63,6 +65,19 @@ def test_new_queues_follow_the_nodes_and_old_ones_stay(make_cluster):
 
     cluster.segue("node", "drain", "n2", "--wait")
     assert add_queues() == ["n1", "n3", "n4"]
+
+
+def test_new_queues_avoid_a_node_that_is_down(make_cluster):
+    cluster = make_cluster(nodes=3, routers=2)
+    channel = Connection(cluster.address("r2", "amqp")).channel()
+    subscribe(channel, ["before"])
+    node = status(cluster, "before")["node"]
+    assert node != "n1", "which leads the catalog"
+    cluster.kill(node)
+    cluster.wait_for_log("r2", f"event=node_down node={node}")
+    subscribe(channel, ["after"])
+    channel.publish("after", b"reply")
+    assert take(channel, 1)[0].body == b"reply"
 
 
 def test_a_shard_with_5000_queues_moves_and_fails_over_under_load(make_cluster):

@@ -163,7 +163,10 @@ TEST_F(InflightPublishesTest, SendsTheUnconfirmedAgainAfterAResetBeforeAnythingN
   EXPECT_EQ(again[1].publish.first_seq(), 3u);
   EXPECT_EQ(again[2].publish.first_seq(), 4u);
   EXPECT_EQ(again[3].publish.first_seq(), 5u);
-  EXPECT_EQ(again[0].publish.SerializeAsString(), first[0].publish.SerializeAsString());
+  v1::ShardPublish repeat = first[0].publish;
+  repeat.set_is_resent(true);
+  EXPECT_EQ(again[0].publish.SerializeAsString(), repeat.SerializeAsString());
+  EXPECT_FALSE(again[3].publish.is_resent());
   EXPECT_EQ(again[0].bodies, first[0].bodies);
 }
 

@@ -150,8 +150,8 @@ spec:
               {{- end }}
               # A rolling update would wait for ever for the first new pod, which no old one accepts.
               if [ -e $old ] && ! grep -qsx {{ include "segue.clusterProtocol" . }} old-config/cluster-protocol; then
-                echo "this chart has another cluster protocol than the running release, so all pods must stop" \
-                  "first; see docs/how-to/restart-and-upgrade.md#upgrade-all-at-once" >&2
+                echo "this chart has another cluster protocol than the running release, so uninstall that release" \
+                  "first, which keeps its data; see docs/how-to/restart-and-upgrade.md#upgrade-all-at-once" >&2
                 exit 78
               fi
               # The check needs keys too, but not the real ones.
