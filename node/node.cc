@@ -46,6 +46,9 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   options.incarnation = incarnation;
   options.first_dead_number = first_dead_number_at(clock.wall_ms());
   options.memory_limit = self.memory_limit;
+  // These messages cannot spill to disk, and a full disk must take them into the WAL's reserve.
+  options.max_unlogged_bytes = std::min(
+      {options.max_unlogged_bytes, self.memory_limit / 32, config.storage.wal_reserve_bytes / 2});
   options.ack_delay = kAckDelay;
   options.replicated_ack_delay = kReplicatedAckDelay;
   options.free_disk_limit = config.storage.free_disk_limit;

@@ -311,10 +311,7 @@ void LaneMessages::finish_replay(const storage::MessageStore& disk) {
 void LaneMessages::hand_over(v1::LaneHandover& saved) {
   saved.set_id(id_.value);
   // The cursor may have passed messages that were settled unlogged, and that no replica knows.
-  Sequence logged_end = window_.committed_through().next();
-  while (const auto run = window_.messages().first_run(logged_end, window_.end()))
-    logged_end = run->last().next();
-  saved.set_cursor(std::min(cursor_, logged_end).value);
+  saved.set_cursor(std::min(cursor_, unlogged_from_).value);
   saved.set_unacked(unacked_);
   restore_positions({1, cursor_.value});
   write_ranges(sets_->requeued.ranges(), saved.mutable_requeued());
@@ -369,7 +366,7 @@ void LaneMessages::resume(const v1::LaneHandover& saved) {
 }
 
 void LaneMessages::forget_proposed(storage::MessageStore& disk) {
-  SEGUE_CHECK(unlogged_from_ == kNoSequence);
+  unlogged_from_ = kNoSequence;
   const Sequence committed = window_.committed_through();
   if (committed.next() < proposed_.next_sequence)
     apply_settle({committed.value + 1, proposed_.next_sequence.value - 1}, disk);

@@ -155,11 +155,12 @@ class LaneMessages {
     unlogged_from_ = std::min(unlogged_from_, window_.end());
     window_.begin_uncommitted();
   }
-  /// Records that the unlogged messages through `last` have been proposed or settled.
+  /// Records that the log has been given a message with the sequence number `last`.
   void end_unlogged(Sequence last) {
     unlogged_from_ = last.next() < window_.end() ? last.next() : kNoSequence;
   }
-  /// Returns the first unlogged message, or kNoSequence. All later ones are unlogged too.
+  /// Returns the first sequence number that is used but unknown to the log, or kNoSequence. No
+  /// command may refer to it or a later one, because a new leader would reuse them.
   Sequence unlogged_from() const { return unlogged_from_; }
 
   // ---- Checkpoints and recovery

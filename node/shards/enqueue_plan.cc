@@ -243,8 +243,7 @@ void EnqueuePlan::flag_repeats(const std::vector<EnqueueTarget>& targets) const 
   for (const EnqueueTarget& target : targets) {
     Queue* const queue = context_.queues.find(target.queue)->as_queue();
     if (queue == nullptr || !queue->settings.allows_unlogged || !is_expendable_in(*queue)) continue;
-    queue->messages.redeliveries().on_released(
-        {target.first.value, target.first.value + target.count(*batch_) - 1});
+    queue->messages.redeliveries().on_released({target.first.value, target.last(*batch_).value});
   }
 }
 

@@ -25,7 +25,8 @@ inline std::uint64_t first_dead_number_at(std::int64_t wall_ms) {
 
 /// The unlogged messages of all shards of a node.
 struct UnloggedTotals {
-  std::vector<UnloggedMessages*> shards;  // those that may have some
+  std::uint64_t max_bytes = 0;
+  std::vector<UnloggedMessages*> shards = {};  // those that may have some
   std::uint64_t bytes = 0;
 };
 

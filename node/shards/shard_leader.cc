@@ -41,10 +41,11 @@ Status ShardLeader::propose(ShardCommand& command, bool sync) {
   proposal.uses_reserve = enqueue == nullptr || enqueue->was_unlogged;
   SEGUE_ASSIGN_OR_RETURN(index, log_->propose(std::move(proposal)));
   SEGUE_CHECK(index > last_index());
-  if (enqueue != nullptr && !enqueue->was_unlogged) {
+  if (enqueue != nullptr) {
     for (const EnqueueTarget& target : enqueue->targets) {
-      if (target.watermark == Sequence{0}) continue;
-      context_.queues.find(target.queue)->messages.proposed().watermark = target.watermark;
+      LaneMessages& messages = context_.queues.find(target.queue)->messages;
+      messages.proposed().watermark = std::max(messages.proposed().watermark, target.watermark);
+      messages.end_unlogged(target.last(*enqueue->batch));
     }
   }
   pending_.push_back({index, context_.clock.now, std::move(command), {}});

@@ -308,7 +308,9 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
                                  bool at_back) {
   context_.queues.tracer().on_event(lane, sequences, v1::TraceEvent::KIND_REQUEUE,
                                     backoff_ms > 0 ? "with a backoff" : "", context_.clock.wall_ms);
-  const bool logged = lane.logged();
+  // If the log is too full for the unlogged messages, only their delivery count is at risk.
+  const bool logged = lane.logged() &&
+                      (sequences.last < lane.messages.unlogged_from().value || unlogged_.log_all());
   std::int64_t until_ms = 0;
   if (logged) {
     lane.messages.redeliveries().propose_requeue(sequences);
@@ -419,8 +421,8 @@ void ShardSettler::flush_if_due() {
 void ShardSettler::flush() {
   flush_scheduled_ = false;
   waiting_acks_ = 0;
-  // These commands may refer to unlogged messages.
-  if ((!requeues_.empty() || !dead_.empty()) && !unlogged_.log_all()) return;
+  // A policy can add dead-lettering to a queue that has unlogged messages.
+  if (!dead_.empty() && !unlogged_.log_all()) return;
   // Log requeues before removals, because a message can be requeued, redelivered and removed in one
   // loop iteration.
   propose_batch<RequeueCommand>(requeues_, false);

@@ -563,8 +563,7 @@ void ShardStateMachine::apply(const EnqueueCommand& command) {
               !command.taken.sequences.empty());
       if (!following()) release_proposed(*lane, target, *command.batch);
     }
-    if (!following())
-      lane->messages.window().commit_through(target.first.next(target.count(*command.batch) - 1));
+    if (!following()) lane->messages.window().commit_through(target.last(*command.batch));
   }
   remember_ids(command);
   if (!command.producer_id.empty()) {

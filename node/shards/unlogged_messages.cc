@@ -11,9 +11,6 @@ namespace segue::node {
 namespace {
 
 constexpr Duration kMaxUnloggedTime = std::chrono::milliseconds(100);
-// The limit for the whole node. These messages cannot be spilled to disk, and a full disk must
-// still take them into the reserve of the WAL.
-constexpr std::uint64_t kMaxUnloggedBytes = 8ULL << 20U;
 
 std::uint64_t bytes_of(const MessageBatch& batch) {
   return batch.bodies().size() + batch.serialized().size();
@@ -38,9 +35,8 @@ bool UnloggedMessages::suits(const Queue& queue, std::uint64_t count) {
 }
 
 bool UnloggedMessages::has_room(const MessageBatch& batch) const {
-  const std::uint64_t limit = std::min(kMaxUnloggedBytes, context_.memory.limit() / 32);
   // While commits stall, logging a message does not make it safe, so the risk would keep growing.
-  return context_.unlogged.bytes + bytes_of(batch) <= limit &&
+  return is_allowed_ && context_.unlogged.bytes + bytes_of(batch) <= context_.unlogged.max_bytes &&
          leader_.commit_wait() < kMaxUnloggedTime && context_.clock.now >= retry_at_;
 }
 
@@ -54,7 +50,7 @@ void UnloggedMessages::add(const MessageBatchPtr& batch, BatchKeys& keys,
   publish.targets.reserve(targets.size());
   for (const EnqueueTarget& target : targets) {
     Lane& lane = *context_.queues.find(target.queue);
-    const NumberRange sequences{target.first.value, target.first.value + target.count(*batch) - 1};
+    const NumberRange sequences{target.first.value, target.last(*batch).value};
     publish.targets.push_back({target.queue, sequences, target.ttl_ms});
     lane.messages.begin_unlogged();
     state_.enqueue(lane, target, batch, keys, context_.clock.wall_ms, /*was_delayed=*/false);
@@ -110,13 +106,14 @@ Status UnloggedMessages::log_until(TimePoint time) {
 }
 
 void UnloggedMessages::remove_oldest() {
-  for (const Target& target : publishes_.front().targets) {
-    if (Lane* const lane = state_.find_lane(target.queue))
-      lane->messages.end_unlogged(Sequence{target.sequences.last});
-  }
   SEGUE_CHECK(context_.unlogged.bytes >= publishes_.front().bytes);
   context_.unlogged.bytes -= publishes_.front().bytes;
   publishes_.pop_front();
+}
+
+void UnloggedMessages::allow(bool is_allowed) {
+  // After a failure, log_due() tries again.
+  if (std::exchange(is_allowed_, is_allowed) && !is_allowed) static_cast<void>(log_all());
 }
 
 void UnloggedMessages::log_due() {

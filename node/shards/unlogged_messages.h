@@ -33,6 +33,8 @@ class UnloggedMessages {
 
   /// Logs all unsettled messages. Returns NO_SPACE if some remain, because the log is full.
   Status log_all() { return log_until(TimePoint::max()); }
+  /// Passing false logs all messages, and makes has_room() false until the next call.
+  void allow(bool is_allowed);
   /// Logs the messages that have been unsettled for too long, and forgets the settled ones.
   void log_due();
   /// Returns when log_due() must be called next.
@@ -66,6 +68,7 @@ class UnloggedMessages {
   ShardLeader& leader_;
   const ShardContext& context_;
   std::deque<Publish> publishes_;
+  bool is_allowed_ = true;
   TimePoint retry_at_{};  // after the log was full
 };
 

@@ -10,6 +10,19 @@
 namespace segue::simulation {
 namespace {
 
+/// Stops all nodes, at once or in turn. The leader returns last, so another node's log prevails.
+void restart_cluster(Simulation& simulation, const SimulatedNode& leader) {
+  World& world = simulation.world();
+  const Duration spread = world.one_in(2) ? 1ms : 1s;
+  for (SimulatedNode& node : simulation.cluster().nodes()) {
+    world.after(world.up_to(spread), [&node, is_last = &node == &leader] {
+      node.keep_down(is_last ? 15s : 6s);
+      node.shut_down();
+    });
+  }
+  simulation.run_for(15s);
+}
+
 /// Moves, stops and crashes the leader of a MixedQueue. Only a crash excuses a loss.
 std::string run_with_changes_of_leader(std::uint64_t seed) {
   const ShardId shard(1);
@@ -28,6 +41,8 @@ std::string run_with_changes_of_leader(std::uint64_t seed) {
     if (world.one_in(2)) {
       const SimulatedNode& target = world.pick(cluster.nodes());
       if (&target != leader) simulation.move(shard, target.id());
+    } else if (round == 3) {
+      restart_cluster(simulation, *leader);
     } else if (world.one_in(2)) {
       leader->shut_down();
     } else {

@@ -88,6 +88,10 @@ void ReplicaLeader::step() {
   if (const std::uint64_t index = followers_->synced_everywhere(); index >= first_index_) {
     log_.commit(index);
   }
+  // A stop must not lose the unlogged messages, so log them while they can still commit.
+  const bool has_quorum =
+      record_.growing() || followers_->working_members() + 1 >= record_.min_in_sync();
+  context_.host.allow_unlogged(shard_, has_quorum && !context_.health.leaving());
   const std::uint64_t keep_after = followers_->keep_after();
   const bool catching_up = std::ranges::any_of(followers_->all(), [&](const auto& follower) {
     return follower.reached() < log_.applied() && follower.is_healthy();

@@ -33,9 +33,10 @@ std::uint32_t RedeliveryTracker::delivery_count(Sequence sequence) const {
 void RedeliveryTracker::save(v1::QueueState& state, Sequence committed) const {
   state.set_delivery_watermark(std::min(watermark_, committed).value);
   for (const auto& [first, span] : counts_->applied.spans()) {
+    if (first > committed.value) break;
     v1::CountedRange& range = *state.add_delivery_counts();
     range.set_first(first);
-    range.set_last(span.last);
+    range.set_last(std::min(span.last, committed.value));
     range.set_count(span.count);
   }
 }

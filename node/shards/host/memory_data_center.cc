@@ -73,6 +73,7 @@ struct DiskBackedParts {
                   QueueTable& queues, const LoopTime& clock, AutoDelete& auto_delete,
                   UnusedQueues& unused)
       : disk(disk_center),
+        unlogged{options.max_unlogged_bytes},
         context{disk,
                 queues,
                 output,

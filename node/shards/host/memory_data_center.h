@@ -67,6 +67,7 @@ class MemoryDataCenter {
     Duration replicated_ack_delay{};
     std::uint64_t best_effort_queue_bytes = UINT64_MAX;
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
+    std::uint64_t max_unlogged_bytes = 8 << 20;  // see UnloggedMessages
 
     /// Returns how many bytes the WAL may grow before a checkpoint starts.
     std::uint64_t checkpoint_after_bytes() const {

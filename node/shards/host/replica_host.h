@@ -32,6 +32,8 @@ class ReplicaHost {
   /// Makes a paused shard a follower. Reports the outcome of its uncommitted commands as unknown.
   /// Returns false if there were any, which invalidates the handover.
   virtual bool follow(ShardId shard) = 0;
+  /// See UnloggedMessages::allow().
+  virtual void allow_unlogged(ShardId shard, bool is_allowed) = 0;
 };
 
 }  // namespace segue::node

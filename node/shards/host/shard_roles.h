@@ -71,6 +71,9 @@ class ShardRoles final : public ShardHost, public ReplicaHost {
   void resume(ShardId id, const v1::ShardHandover* handover) override;
   std::optional<v1::ShardHandover> pause(ShardId id) override;
   bool follow(ShardId id) override;
+  void allow_unlogged(ShardId id, bool is_allowed) override {
+    parts_.shards.at(id).unlogged.allow(is_allowed);
+  }
 
   /// Sets the source of queue definitions, which must outlive the event loop.
   void follow_policies(PolicySource& policies) { policies_ = &policies; }

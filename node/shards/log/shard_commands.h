@@ -36,6 +36,7 @@ struct EnqueueTarget {
   std::uint32_t count(const MessageBatch& batch) const {
     return positions.empty() ? batch.count() : static_cast<std::uint32_t>(positions.size());
   }
+  Sequence last(const MessageBatch& batch) const { return first.next(count(batch) - 1); }
 };
 
 struct QueueRanges {

@@ -87,6 +87,24 @@ TEST_F(UnloggedMessagesTest, ARequeueLogsThem) {
   EXPECT_EQ(survivors_of_a_crash(), Bodies{"a"});
 }
 
+TEST_F(UnloggedMessagesTest, ANewMessageDoesNotInheritTheDeliveryCountOfAnUnloggedOne) {
+  publish({"logged"}, {1});
+  run_until_idle();
+  settle(1, 1, 1);
+  run_until_idle();
+  ASSERT_FALSE(logs({"a"}));
+  subscribe(2, 1, Terms{.no_ack = true});
+  unsubscribe(1, /*requeue=*/true);
+  run_until_idle();
+  ASSERT_EQ(take_bodies(2), Bodies{"a"});
+  reopen();
+  publish({"new"}, {1});
+  run_until_idle();
+  const std::vector<SeenMessage> messages = get(3, 1).messages;
+  ASSERT_EQ(messages.size(), 1U);
+  EXPECT_EQ(messages[0].delivery_count, 0U);
+}
+
 TEST_F(UnloggedMessagesTest, TheyAreLoggedBeforeALaterMessage) {
   ASSERT_FALSE(logs({"a"}));
   publish({"confirmed"}, {1});

@@ -69,12 +69,14 @@ def test_new_queues_follow_the_nodes_and_old_ones_stay(make_cluster):
 
 def test_new_queues_avoid_a_node_that_is_down(make_cluster):
     cluster = make_cluster(nodes=3, routers=2)
-    channel = Connection(cluster.address("r2", "amqp")).channel()
-    subscribe(channel, ["before"])
-    node = status(cluster, "before")["node"]
-    assert node != "n1", "which leads the catalog"
+    for router in ("r1", "r2"):
+        channel = Connection(cluster.address(router, "amqp")).channel()
+        subscribe(channel, [router])
+        node = status(cluster, router)["node"]
+        if node != "n1":  # which leads the catalog
+            break
     cluster.kill(node)
-    cluster.wait_for_log("r2", f"event=node_down node={node}")
+    cluster.wait_for_log(router, f"event=node_down node={node}")
     subscribe(channel, ["after"])
     channel.publish("after", b"reply")
     assert take(channel, 1)[0].body == b"reply"

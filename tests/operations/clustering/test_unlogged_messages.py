@@ -11,7 +11,7 @@ from pika import spec
 
 from amqp_client import Connection, properties
 from cluster import eventually, fetch
-from queue_helpers import open_channel, take
+from queue_helpers import open_channel, status, take
 
 pytestmark = pytest.mark.slow
 
@@ -38,7 +38,7 @@ def link_bytes(broker):
 
 
 def leader_of(broker, queue):
-    return broker.get(f"/api/queues/%2F/{queue}")["node"]
+    return status(broker, queue)["node"]
 
 
 def exclusive_queue(channel):
