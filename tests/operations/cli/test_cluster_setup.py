@@ -363,13 +363,15 @@ def test_install_asks_before_it_replaces_data_or_edits(machine, directory, tmp_p
 
 
 OLD_NODE = """
-import subprocess, sys, zmq
+import os, subprocess, sys, zmq
 sys.path.append(sys.argv[1])
 from native_session import peer
 with zmq.Context() as context, context.socket(zmq.ROUTER) as socket:
     socket.curve_server, socket.linger = True, 0
     socket.curve_secretkey = next(line.split()[1] for line in open("/etc/segue/cluster.key", "rb") if line[:6] == b"secret")
+    os.seteuid(990)  # the installer refuses a port that another user holds
     socket.bind("tcp://10.9.0.2:7411")
+    os.seteuid(0)
     install = subprocess.Popen(["segue", "cluster", "install", "segue-cluster/10.9.0.1.bundle"])
     while install.poll() is None:
         if socket.poll(20):
