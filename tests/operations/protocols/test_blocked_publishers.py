@@ -338,8 +338,7 @@ def test_a_publisher_outlasts_the_timeout_in_a_full_virtual_host_but_gives_up_it
 
 def declare_on(cluster, channel, node, **options):
     """Declares a queue on the node, and binds it to amq.fanout."""
-    while status(cluster, queue := declare(channel, **options))["node"] != node:
-        pass
+    queue = eventually(lambda: status(cluster, name := declare(channel, **options))["node"] == node and name)
     channel.call(spec.Queue.Bind(queue=queue, exchange="amq.fanout"))
     return queue
 
@@ -419,9 +418,10 @@ def test_status_names_the_commands_that_end_the_wait_for_a_catalog_leader_that_i
 @pytest.mark.parametrize("has_lasting_queue", [False, True])
 def test_only_the_copies_for_temporary_queues_on_a_dead_node_time_out(make_cluster, has_lasting_queue):
     # With two shards, the lasting queue shares its batches with the temporary ones.
-    cluster = make_cluster(settings={"shards": 2, "timeouts": SETTINGS["timeouts"]}
+    cluster = make_cluster(routers=2, settings={"shards": 2, "timeouts": SETTINGS["timeouts"]}
                            | ({} if has_lasting_queue else {"limits": SETTINGS["limits"]}))
-    owner, publisher = open_channel(cluster), open_channel(cluster)
+    # The second router places its exclusive queues on the second node.
+    owner, publisher = Connection(cluster.address("r2", "amqp")).channel(), open_channel(cluster)
     alive = declare_on(cluster, owner, "n1")
     for options in {"exclusive": True}, {"auto_delete": True}, {"durable": False}:
         declare_on(cluster, owner, "n2", **options)
