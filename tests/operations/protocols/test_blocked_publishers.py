@@ -167,6 +167,7 @@ def test_consumers_free_a_real_disk_for_a_blocked_publisher(on_disks):  # noqa: 
     assert publisher.ready(queue) == 0
 
 
+@pytest.mark.separate_processes
 def test_consumers_free_a_real_disk_after_a_burst_that_is_larger_than_the_disk(on_disks):  # noqa: F811
     cluster = on_disks(40, settings={"storage": STORAGE | {"free_disk_limit": "4MiB"}})
     *publishers, consumer = [open_channel(cluster) for _ in range(5)]
