@@ -411,10 +411,10 @@ void LaneMessages::select_by_sequence(bool on) {
   if (!on && sets_.allocated()) sets_.edit().unkeyed = {};
 }
 
-void LaneMessages::forget_backoff_keys() {
+void LaneMessages::forget_keys() {
   if (!sets_.allocated()) return;
   Sets& sets = sets_.edit();
-  sets.unkeyed = {};
+  sets.unkeyed = sets.requeued;
   for (const auto& [first, span] : sets.backoff.spans()) sets.unkeyed.add({first, span.last});
 }
 

@@ -219,11 +219,11 @@ class LaneMessages {
   /// Switches delivery by message group on or off. While it is on, next() ignores requeued and
   /// skipped messages. The caller fetches them with next_at() when their group can be delivered.
   void select_by_sequence(bool on);
-  /// Notes that the keys of all messages in retry backoff must be read again, because neither the
-  /// log nor a checkpoint has them.
-  void forget_backoff_keys();
-  /// Returns the first such messages that the cursor has passed, kDisk, or else kEmpty. Their
-  /// backoff may have ended since.
+  /// Notes that the keys of all messages that are requeued or in retry backoff must be read again,
+  /// because neither the log nor a checkpoint has them.
+  void forget_keys();
+  /// Returns the first such messages that the cursor has passed, kDisk, or else kEmpty. A backoff
+  /// may have ended since.
   Next next_unkeyed(std::uint32_t max_count);
   void add_unkeyed(NumberRange range) { sets_.edit().unkeyed.add(range); }
   void end_unkeyed(NumberRange range) { sets_.edit().unkeyed.remove(range); }
@@ -345,7 +345,7 @@ class LaneMessages {
     RangeSet removing;  // undelivered messages whose removal is waiting to commit
     RangeSet dying;
     RangeSet replaced;
-    RangeSet unkeyed;  // see forget_backoff_keys()
+    RangeSet unkeyed;  // see forget_keys()
     DeadLetters dead;
     RetrySchedule backoff;
     DeferredMessages deferred;

@@ -415,7 +415,7 @@ void ShardStateMachine::define_groups(Lane& lane) {
                                          : MessageGroups::kMinWindow);
     for (const auto& [first, last] : lane.messages.requeued().ranges())
       lane.groups->on_requeued({first, last});
-    lane.messages.forget_backoff_keys();
+    lane.messages.forget_keys();
   }
   lane.groups->set_strict(kind.is_strict);
 }

@@ -41,8 +41,10 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
                                const std::vector<PeerId>& peers) {
   for (const v1::MovedGroups& groups : state.groups()) {
     Lane* lane = queues_.find(QueueId{groups.queue_id()});
-    if (lane != nullptr && lane->messages.shard() == shard && lane->groups)
-      lane->groups->restore(groups, lane->messages.cursor());
+    if (lane == nullptr || lane->messages.shard() != shard || !lane->groups) continue;
+    lane->groups->restore(groups, lane->messages.cursor());
+    // The handover has the keys of these messages, so they need not be read.
+    for (const std::uint64_t known : groups.sequences()) lane->messages.end_unkeyed({known, known});
   }
   Restored restored;
   std::vector<std::pair<Consumer*, const v1::MovedConsumer*>> added;

@@ -246,6 +246,27 @@ TEST_F(ShardRolesTest, AnElapsedBackoffDoesNotReturnOnALeaderWithASlowerClock) {
   EXPECT_EQ(target.drain(), numbered(1));
 }
 
+TEST_F(ShardRolesTest, AKeyThatNoLeaderHasReadYetKeepsItsGroupInOrder) {
+  v1::Properties grouped;
+  grouped.set_group_id("a");
+  source.define(1, true);
+  auto& arguments = *source.definitions.back().mutable_arguments();
+  arguments["x-message-groups"].set_bool_value(true);
+  arguments["x-retry-delay"].set_int_value(1000);
+  source.center->add_queue(source.definitions.back());
+  for (const std::uint64_t seq : {1u, 2u}) source.send(seq, {1}, grouped);
+  target.follow(source);
+  source.get(1, 1);
+  source.settle(1, 1, 1, v1::OUTCOME_REQUEUE);
+  target.take_over(source);
+  target.tick(Seconds(2));  // ends the backoff while nobody consumes
+  MovableNode third;
+  third.follow(target);
+  third.take_over(target);
+  EXPECT_EQ(third.get(2, 1).messages.size(), 1u);
+  EXPECT_TRUE(third.get(3, 1).messages.empty());
+}
+
 TEST_F(ShardRolesTest, AVeryWrongClockDoesNotSuspendDelaysOnTheNextLeader) {
   v1::Properties delayed;
   delayed.set_delay_ms(1000);
