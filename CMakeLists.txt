@@ -1,10 +1,16 @@
-cmake_minimum_required(VERSION 3.23)
+cmake_minimum_required(VERSION 4.4)
 # The only copy of the version number. The packages, the wheel and the chart take it from here.
 project(segue VERSION 1.0.0 LANGUAGES CXX)
 
-set(CMAKE_CXX_STANDARD 20)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)
+  message(FATAL_ERROR "Segue needs GCC 16 or later, but ${CMAKE_CXX_COMPILER} is ${CMAKE_CXX_COMPILER_VERSION}")
+endif()
+
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+# Segue has no modules. Scanning for them would turn off the unity build and ccache.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 
 # Compiler options for all of Segue's own code.
@@ -24,7 +30,7 @@ option(SEGUE_PRECOMPILE "Precompile the common headers, which helps small batche
 # Another compiler has other warnings, which must not stop a user's build. The option is on for the compiler of .ci/run,
 # so that .ci/run can reuse the build of `./dev test`.
 set(werror_default OFF)
-if(CMAKE_CXX_COMPILER_VERSION MATCHES "^12\\.2\\." AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+if(CMAKE_CXX_COMPILER_VERSION MATCHES "^16\\.2\\." AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   set(werror_default ON)
 endif()
 option(SEGUE_WERROR "Treat GCC's warnings as errors" ${werror_default})
@@ -61,8 +67,9 @@ add_compile_options(-ffunction-sections)
 
 find_program(SEGUE_CCACHE ccache)
 if(SEGUE_CCACHE AND NOT SEGUE_PROFILE)
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}
-      CCACHE_NOHASHDIR=1 ${SEGUE_CCACHE})
+  # The compiler may be a wrapper script, whose size and time do not change with the compiler that it runs.
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
+      CCACHE_COMPILERCHECK=string:${CMAKE_CXX_COMPILER_ID}-${CMAKE_CXX_COMPILER_VERSION} ${SEGUE_CCACHE})
 endif()
 if(SEGUE_SANITIZE)
   add_compile_options(-fsanitize=${SEGUE_SANITIZE} -fno-sanitize-recover=all)
@@ -103,10 +110,8 @@ pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(PROMETHEUS REQUIRED IMPORTED_TARGET prometheus-cpp-core)
 
 target_compile_options(segue_options INTERFACE -Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual)
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
-  # This warning reports any lookup that takes a temporary key and returns a reference.
-  target_compile_options(segue_options INTERFACE -Wno-dangling-reference)
-endif()
+# This warning reports any lookup that takes a temporary key and returns a reference.
+target_compile_options(segue_options INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-dangling-reference>)
 if(SEGUE_WERROR AND NOT SEGUE_SANITIZE AND NOT SEGUE_PROFILE)
   # Instrumentation and profiles cause false bounds and initialization warnings in GCC.
   target_compile_options(segue_options INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Werror>)

@@ -1,9 +1,15 @@
 # One image with segue-server, segue-router, segue-node, segue and Debian's etcd. By default it runs segue-server.
 #   docker build -t segue -f deploy/Dockerfile .
-FROM debian:trixie-slim AS build
+# The stage "tools" can build and test a clone.
+FROM debian:trixie-slim AS tools
 WORKDIR /src
-COPY scripts/deps.sh scripts/lib.sh scripts/
-RUN scripts/deps.sh build bundle && rm -rf /var/lib/apt/lists/*
+COPY --from=docker.io/mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
+COPY scripts/deps.sh scripts/lib.sh scripts/toolchain.sh scripts/
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates \
+    && scripts/toolchain.sh && micromamba clean --all --yes \
+    && scripts/deps.sh build bundle && rm -rf /var/lib/apt/lists/*
+
+FROM tools AS build
 COPY . .
 # Mount a compiler cache at /ccache to speed up the build. ccache hashes LANG, so pass the same value.
 ENV CCACHE_DIR=/ccache

@@ -21,24 +21,31 @@ compiled_in_packages() {
   owning_packages <<</usr/include/boost/version.hpp
 }
 
-# linked_libraries BIN_DIR: prints the path of each library that the programs load, directly or not.
-linked_libraries() { ldd "$1"/segue{,-node,-router,-server} | awk '$2 == "=>" { print $3 }' | sort -u; }
+# Prints the paths of GCC's runtime libraries. Debian's are too old for the programs, so every bundle has these.
+gcc_libraries() { g++ -print-file-name=libstdc++.so.6 && g++ -print-file-name=libgcc_s.so.1; }
+
+# linked_libraries BIN_DIR: prints the path of each other library that the programs load, directly or not.
+linked_libraries() {
+  ldd "$1"/segue{,-node,-router,-server} | awk '$2 == "=>" && $1 !~ /^lib(stdc\+\+|gcc_s)\./ { print $3 }' | sort -u
+}
 
 # list_private_libraries BIN_DIR: prints the paths of the libraries that the packages and the image bundle.
 list_private_libraries() { linked_libraries "$1" | grep -E "$private_libraries"; }
 
-# bundle_programs BIN_DIR PREFIX LICENSES_DIR RUN_PREFIX: installs the stripped programs in PREFIX/bin, and the
-# libraries that are named on the standard input in PREFIX/lib/segue. Copies the licenses of all of these to
+# bundle_programs BIN_DIR PREFIX LICENSES_DIR RUN_PREFIX: installs the stripped programs in PREFIX/bin, and GCC's
+# libraries and those that are named on the standard input in PREFIX/lib/segue. Copies the licenses of all of these to
 # LICENSES_DIR. RUN_PREFIX is the path of PREFIX when the programs run.
 bundle_programs() {
   local libraries package
   libraries=$(cat)
   install -D -t "$2/bin" --strip "$1"/segue{,-node,-router,-server}
   xargs install -D -t "$2/lib/segue" -m 644 <<<"$libraries"
+  gcc_libraries | xargs install -t "$2/lib/segue" -m 644 --strip
   # Unlike RUNPATH, RPATH also applies to the libraries' own dependencies.
   patchelf --force-rpath --set-rpath "$4/lib/segue" "$2"/bin/*
   install -D -m 644 LICENSE "$3/segue"
-  for package in $(compiled_in_packages) $(owning_packages <<<"$libraries"); do
+  # Debian's libstdc++6 has the license of GCC's libraries.
+  for package in libstdc++6 $(compiled_in_packages) $(owning_packages <<<"$libraries"); do
     install -m 644 "/usr/share/doc/$package/copyright" "$3/$package"
   done
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the Debian packages that are missing: scripts/deps.sh [--quiet] GROUP...
+# Checks the toolchain, and installs the Debian packages that are missing: scripts/deps.sh [--quiet] GROUP...
 # With --resolve, only checks that apt could install every group. That requires root.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -16,7 +16,8 @@ unsupported_system() {
 
      To run the tests:
 
-       docker run --rm --init -v "$PWD:/src:z" -v segue-build:/src/build debian:trixie-slim /src/dev test
+       docker build -t segue-tools --target tools -f deploy/Dockerfile .
+       docker run --rm --init -v "$PWD:/src:z" -v segue-build:/src/build segue-tools /src/dev test
 END
   exit 1
 }
@@ -37,16 +38,14 @@ elif grep -qs '^UBUNTU_CODENAME=' /etc/os-release; then
 fi
 
 declare -A groups
-groups[build]="g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotobuf-dev
+groups[build]="libc6-dev binutils ninja-build ccache pkg-config protobuf-compiler libprotobuf-dev
   libzmq3-dev cppzmq-dev libsqlite3-dev libyaml-cpp-dev libfmt-dev libcli11-dev
   nlohmann-json3-dev libxxhash-dev libpcre2-dev libre2-dev libsodium-dev $boost libssl-dev
   prometheus-cpp-dev libcurl4-openssl-dev librabbitmq-dev libcpp-jwt-dev libjs-chart.js
   libgtest-dev libgmock-dev librapidcheck-dev"
 groups[style]="git $clang_format shellcheck python3"
-groups[clang]='clang lld libclang-rt-dev llvm clang-tidy'
-groups[lint]='git clang-tidy flake8 mypy'
-# npm fetches ESLint and the JavaScript clients. Debian's package would conflict with another build of Node.js.
-command -v npm >/dev/null || groups[lint]+=' npm'
+groups[clang]='clang-22 lld-22 libclang-rt-22-dev llvm-22 clang-tidy-22'
+groups[lint]='git clang-tidy-22 flake8 mypy'
 
 # The default tests.
 groups[test]="${groups[style]} python3-pytest make procps curl zsh"
@@ -82,6 +81,15 @@ groups[package]="${groups[bundle]} dpkg-dev help2man python3"
 groups[lintian]=lintian
 groups[release]='xz-utils python3-pip python3-setuptools python3-wheel'
 
+# require_version NAME OLDEST COMMAND...: exits unless the command prints that version of the tool, or a later one.
+require_version() {
+  local found
+  found=$("${@:3}" 2>/dev/null | grep -Eom 1 '[0-9]+(\.[0-9]+)+') || true
+  printf '%s\n' "$2" "${found:-0}" | sort --version-sort --check=quiet ||
+    die "Segue needs $1 $2 or later, but $3 on PATH is ${found:-missing}" \
+      "install it, or run 'sudo scripts/toolchain.sh' to get the whole toolchain from conda-forge"
+}
+
 quiet=false
 resolve=false
 wanted=
@@ -93,6 +101,13 @@ for word in "$@"; do
       [ -n "${groups[$word]:-}" ] || die "unknown package group '$word'" "one of: ${!groups[*]}"
       wanted+=" ${groups[$word]}"
       ;;
+  esac
+  case $word in
+    build)
+      require_version GCC "$gcc_version" g++ -dumpfullversion
+      require_version CMake "$cmake_version" cmake --version
+      ;;
+    lint | slow) require_version Node.js "$node_version" node --version ;;
   esac
 done
 mapfile -t packages < <(grep -o '[^ ]\+' <<<"$wanted" | sort -u)

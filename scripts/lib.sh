@@ -6,6 +6,9 @@ jobs=${SEGUE_JOBS:-$(nproc 2>/dev/null || echo 1)}
 # Each version formats some code differently. Debian 12, Debian 13 and Ubuntu 24.04 all have this one.
 # shellcheck disable=SC2034  # other scripts use it
 clang_format=clang-format-19
+# The oldest supported versions of the tools that do not come from Debian.
+# shellcheck disable=SC2034  # other scripts use them
+gcc_version=16 cmake_version=4.4 node_version=26
 
 # Git distrusts a checkout of another user, as in a container. Whoever runs these scripts already trusts this one.
 if [ ! -O . ] && [ -z "${GIT_CONFIG_COUNT:-}" ]; then

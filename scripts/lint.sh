@@ -70,7 +70,8 @@ elif [ "$mode" = --whole-tree ]; then
   mapfile -t -O ${#files[@]} files < <(git ls-files -- '*.cc' | grep -E "$standalone" | grep -v _test)
   say "clang-tidy over ${#files[@]} files"
   printf '%s\0' "${files[@]}" |
-    xargs -0 -P "$jobs" -I{} clang-tidy --quiet {} -- -std=c++20 -I. -I{common,storage,client}/include \
+    xargs -0 -P "$jobs" -I{} clang-tidy-22 --quiet {} -- -std=c++23 -I. -I{common,storage,client}/include \
+      --gcc-install-dir="$(dirname "$(g++ -print-libgcc-file-name)")" \
       -isystem build/release/common/proto -DSEGUE_VERSION='"0"' \
       -march=native -Xclang -analyzer-config -Xclang mode=shallow,max-nodes=10000 || failed=1
 fi

@@ -65,6 +65,7 @@ def clang_tidy(files: list[str]) -> bool:
     # A header that is found through a symbolic link would not match the filter, and its findings would be lost.
     flags = dict.fromkeys(f"-I{Path(word[2:]).resolve()}" if word.startswith("-I") else word
                           for word in words if word.startswith(("-I", "-isystem", "-DSEGUE_")))
+    gcc = Path(subprocess.check_output(["g++", "-print-libgcc-file-name"], text=True)).parent
     reported = f"^{re.escape(str(ROOT))}/({'|'.join(map(re.escape, files))})$"
 
     def check(unit: str) -> bool:
@@ -74,8 +75,8 @@ def clang_tidy(files: list[str]) -> bool:
         source.write_text("".join(f"#define LLVMFuzzerTestOneInput fuzz_{number}\n"
                                   f'#include "{ROOT / file}"  // NOLINT(bugprone-suspicious-include)\n'
                                   "#undef LLVMFuzzerTestOneInput\n" for number, file in enumerate(units[unit])))
-        return run("clang-tidy", "--quiet", "--config-file=.clang-tidy", f"--header-filter={reported}", source, "--",
-                   "-std=c++20", "-march=native", *flags,
+        return run("clang-tidy-22", "--quiet", "--config-file=.clang-tidy", f"--header-filter={reported}", source, "--",
+                   "-std=c++23", f"--gcc-install-dir={gcc}", "-march=native", *flags,
                    "-Xclang", "-analyzer-config", "-Xclang", "mode=shallow,max-nodes=10000")
 
     with ThreadPoolExecutor(int(os.environ.get("SEGUE_JOBS") or len(os.sched_getaffinity(0)))) as pool:

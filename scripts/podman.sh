@@ -48,11 +48,13 @@ prepare_base_image() {
   rm -rf "$work/base"
 }
 
-# Builds with the host's APT download settings, which stay out of the image. Only Docker's format keeps
-# the health check.
+# Builds with the host's APT download settings, and gives micromamba the host's certificate authorities. Both stay out of
+# the image. Only Docker's format keeps the health check.
 podman_build() {
   apt-config dump | grep '^Acquire::' | grep -v 'Languages\|GzipIndexes' >"$work/apt.conf" || true
+  echo 'ssl_verify: /run/host-ca.crt' >"$work/condarc"
   quietly podman build --isolation=chroot --network=host --format docker \
+    --volume /etc/ssl/certs/ca-certificates.crt:/run/host-ca.crt:ro --volume "$work/condarc:/etc/conda/condarc:ro" \
     --volume "$work/apt.conf:/etc/apt/apt.conf.d/90host:ro" "$@"
 }
 

@@ -15,9 +15,8 @@ readonly programs=(segue segue-node segue-router segue-server)
 readonly package_fields='${Package} ${Version} ${Architecture}'
 # The tarball runs on this version of glibc, which RHEL 9 and Amazon Linux 2023 have.
 readonly oldest_glibc=2.34
-# Debian's libstdc++ and libgcc_s need a later glibc, so the tarball has conda-forge's builds of them.
-readonly runtime_version=16.2.0 runtime_build=7
-readonly runtime=$PWD/build/gcc-runtime-$runtime_version-$runtime_build
+# The prefix of conda-forge's GCC. Other builds of its runtime libraries need a later glibc.
+gcc_prefix=$(realpath "$(dirname "$(g++ -print-libgcc-file-name)")/../../../..")
 
 # archive FILE DIRECTORY: packs a directory of $work, without this machine's owners and times.
 archive() {
@@ -36,16 +35,9 @@ split_programs() {
   archive "$name-debug.tar.xz" .build-id
 }
 
-fetch_runtime() {
-  [ ! -e "$runtime/lib/libstdc++.so.6" ] || return 0
-  command -v micromamba >/dev/null || die "a release needs micromamba on PATH" "it fetches libstdc++ from conda-forge"
-  quietly micromamba create --yes --prefix "$runtime" --channel conda-forge \
-    {libstdcxx,libgcc}"=$runtime_version=*_$runtime_build"
-}
-
 # Prints the paths of the libraries that the tarball takes from this machine.
 list_tarball_libraries() {
-  linked_libraries $bin | grep -Ev '/lib(c|m|dl|rt|pthread|resolv|stdc\+\+|gcc_s)\.so|/ld-linux'
+  linked_libraries $bin | grep -Ev '/lib(c|m|dl|rt|pthread|resolv)\.so|/ld-linux'
 }
 
 # check_glibc FILE...: fails if a file needs a later version than $oldest_glibc.
@@ -63,8 +55,6 @@ make_tarball() {
   local root=$work/$name
   # shellcheck disable=SC2016  # the dynamic linker expands this
   list_tarball_libraries | bundle_programs $bin "$root" "$root/share/licenses" '$ORIGIN/..'
-  install -t "$root/lib/segue" -m 644 --strip "$runtime"/lib/{libstdc++.so.6,libgcc_s.so.1}
-  cp -r "$runtime/share/licenses/libstdc++" "$root/share/licenses"
   # The packages' files refer to these texts.
   cp -r /usr/share/common-licenses "$root/share/licenses"
   check_glibc "$root"/bin/* "$root"/lib/segue/*
@@ -95,12 +85,10 @@ describe_packages() { xargs dpkg-query --show --showformat "bookworm $package_fi
 
 make_bill_of_materials() {
   compiled_in_packages | describe_packages >"$work/programs.list"
-  list_private_libraries $bin | owning_packages | describe_packages >"$work/packages.list"
-  {
-    cat "$work/programs.list"
-    list_tarball_libraries | owning_packages | describe_packages
-    basename -s .json "$runtime"/conda-meta/{libstdcxx,libgcc}-*.json | sed 's/-/ /g; s/^/conda-forge /'
-  } >"$work/tarball.list"
+  basename -s .json "$gcc_prefix"/conda-meta/lib{stdcxx,gcc}-[0-9]*.json | sed 's/-/ /g; s/^/conda-forge /' \
+    >"$work/gcc.list"
+  list_private_libraries $bin | owning_packages | describe_packages | cat - "$work/gcc.list" >"$work/packages.list"
+  list_tarball_libraries | owning_packages | describe_packages | cat - "$work"/{programs,gcc}.list >"$work/tarball.list"
   podman run --rm --network none "localhost/segue:$version" \
     dpkg-query --show --showformat "trixie $package_fields\n" | cat - "$work/packages.list" >"$work/image.list"
   scripts/bill_of_materials.py "$version" "$commit" programs="$work/programs.list" packages="$work/packages.list" \
@@ -110,7 +98,7 @@ make_bill_of_materials() {
 is_debian_12 || die "a release must be built on Debian 12" "programs from a later system do not start on earlier ones"
 [ -z "$(git status --porcelain)" ] || die "the checkout has uncommitted changes" "commit or stash them first"
 scripts/deps.sh --quiet build package release
-fetch_runtime
+[ -d "$gcc_prefix/conda-meta" ] || die "a release must be built with conda-forge's GCC" "run scripts/toolchain.sh"
 prepare_podman
 build release segue_client segue_embedded_queue
 scripts/optimize.sh

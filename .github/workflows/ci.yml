@@ -47,6 +47,13 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
 
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+
+      - name: Install GCC, CMake and Node.js
+        run: scripts/toolchain.sh
+
       - name: Check that the tag matches the version
         if: startsWith(github.ref, 'refs/tags/v')
         run: |
@@ -78,19 +85,7 @@ jobs:
           apt-get install -y -q --no-install-recommends podman runc netavark aardvark-dns iptables
           podman --events-backend file pull docker.io/library/debian:trixie-slim
 
-      # Debian has no package of Helm, which the chart's tests need.
-      - uses: azure/setup-helm@v4
-        if: matrix.name == 'tests'
-        with:
-          version: v4.2.0
-
       - run: ${{ matrix.command }}
-
-      # The tarball takes libstdc++ from conda-forge.
-      - uses: mamba-org/setup-micromamba@v2
-        if: matrix.name == 'tests' && startsWith(github.ref, 'refs/tags/v')
-        with:
-          init-shell: none
 
       - name: Build the release
         if: matrix.name == 'tests' && startsWith(github.ref, 'refs/tags/v')

@@ -1,5 +1,6 @@
 #include "storage/catalog/catalog_image.h"
 
+#include <bit>
 #include <fmt/format.h>
 
 #include <map>
@@ -48,7 +49,7 @@ class LogChecksum {
  private:
   std::uint32_t number(std::string_view bytes, std::size_t at) const {
     const std::uint32_t value = big_endian(bytes, at);
-    return big_ ? value : __builtin_bswap32(value);
+    return big_ ? value : std::byteswap(value);
   }
 
   const bool big_;

@@ -20,10 +20,12 @@ build_examples() {
 
 prepare_podman
 mkdir -p "$work/context"
-cp "$dist"/*.deb "$work/context"
+cp "$dist"/*.deb "$(command -v micromamba)" "$work/context"
+install -D -t "$work/context/scripts" scripts/{lib,toolchain}.sh
 # No library is named here, so the package's dependencies must be complete.
 derive_image $test_image 'COPY *.deb /' 'RUN rm -f /etc/dpkg/dpkg.cfg.d/docker' \
-  "$(apt_install '/*.deb' g++ cmake make protobuf-compiler)"
+  "$(apt_install '/*.deb' ca-certificates libc6-dev make protobuf-compiler)" \
+  'COPY micromamba /usr/local/bin/' 'COPY scripts /scripts' 'RUN /scripts/toolchain.sh'
 
 expect_output '^order 999$' run "$(build_examples client)
   segue up --nodes 1 --data-dir /tmp/data >/tmp/up.log 2>&1 &

@@ -81,10 +81,20 @@ require_conda_programs() {
   quietly micromamba create --yes --prefix "$PWD/build/$1" --channel conda-forge "${@:3}"
 }
 
+# Creates the image from which deploy/Dockerfile takes micromamba, if it is missing.
+prepare_micromamba_image() {
+  local name=docker.io/mambaorg/micromamba:2
+  podman image exists $name && return
+  command -v micromamba >/dev/null || fail "building the image needs micromamba on PATH, or the image $name"
+  install -D -t "$work/micromamba/bin" "$(command -v micromamba)"
+  tar -C "$work/micromamba" -c . | podman import - $name >/dev/null
+}
+
 # Builds deploy/Dockerfile as $image, with the host's compiler cache.
 build_image() {
   [ -z "${SEGUE_TEST_IMAGE:-}" ] || return 0
   say "building the image"
+  prepare_micromamba_image
   local directory cache=()
   if command -v ccache >/dev/null; then
     directory=$(ccache --get-config cache_dir)

@@ -1,5 +1,5 @@
 # An external project that depends only on the installed package.
-cmake_minimum_required(VERSION 3.23)
+cmake_minimum_required(VERSION 4.4)
 project(segue_install_test LANGUAGES CXX)
 
 find_package(Segue 1.0 REQUIRED)

@@ -16,7 +16,7 @@ from npm_packages import open_package
 from transports import BINARY, CLOSE, CONTINUATION, PING, PONG, TEXT, WebSocket, open_socket, trusting, web_frame
 
 LOGIN = {"user": "root", "password": "secret"}
-MQTT_JS = "5.10.4", "wN+SuhT2/ZaG6NPxca0N6YtRivnMxk6VflxQUEeqDH4erKdj+wPAGhHmcTLzvqfE4sJRxrEJ+XJxUc0No0E7eQ=="
+MQTT_JS = "5.18.1", "TO1PjNpBXTyOIorixGlY327yBpCnT73Fz68FuIS8dxPMypoJ7gqXz4shJG05dNrToSnAJFQtPi5SNxeuvtMJbg=="
 
 
 def connect(cluster, listener, preamble=b"", certificate=None, login=LOGIN, **arguments):

@@ -1,5 +1,5 @@
 # Adds SOURCE_DIR to another project with FetchContent, once for each library, while other dependencies are hidden.
-cmake_minimum_required(VERSION 3.23)
+cmake_minimum_required(VERSION 4.4)
 include(${CMAKE_CURRENT_LIST_DIR}/../steps.cmake)
 file(REMOVE_RECURSE ${WORK_DIR})
 unset(ENV{CXXFLAGS})
