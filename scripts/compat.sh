@@ -25,6 +25,7 @@ fi
 [ "$(id -u)" -eq 0 ] || usage_error 'compat: creating a network namespace requires root'
 command -v npm >/dev/null || usage_error 'compat: npm is not installed'
 
+# The latest release on npm does not contain its tests.
 install_amqplib() (
   cd "$suites"
   npm pack --silent amqplib@0.10.9
@@ -70,7 +71,7 @@ mkdir -p "$suites"
 fetch_javascript_clients
 [ -d "$suites/amqplib" ] || install_amqplib
 [ -d "$suites/oidc/node_modules/oidc-provider" ] ||
-  npm install --silent --ignore-scripts --prefix "$suites/oidc" oidc-provider@8.8.1
+  npm install --silent --ignore-scripts --prefix "$suites/oidc" oidc-provider@9.17.0
 [ -d "$suites/php-amqp" ] || install_php_amqp || say 'the source of php-amqp is unavailable, so its suite is skipped'
 [ -d "$suites/oslo" ] || install_oslo || say 'a newer oslo.messaging is unavailable, so its use of streams is not tested'
 # Some suites insist on port 5672, so the brokers get their own network.
