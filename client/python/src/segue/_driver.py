@@ -10,7 +10,7 @@ import time
 import typing
 import weakref
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from functools import partial
 from threading import get_ident
 
@@ -314,14 +314,14 @@ class Driver:
             self._has_events.fire()
 
         assert wakeup
-        sockets = [wakeup.fileno(), *(transport.sockets if transport else [])]
-        timeout = 0 if transport and transport.failure else max(deadline - time.monotonic(), 0)
-        ready = dict(zmq.zmq_poll([(each, zmq.POLLIN) for each in sockets], math.ceil(timeout * 1000)))
-        if sockets[0] in ready:
+        descriptors = [wakeup.fileno(), *(transport.descriptors if transport else [])]
+        timeout = 0 if transport and (transport.failure or transport.has_input()) else deadline - time.monotonic()
+        ready = dict(zmq.zmq_poll([(each, zmq.POLLIN) for each in descriptors], math.ceil(max(timeout, 0) * 1000)))
+        if descriptors[0] in ready:
             wakeup.clear()
         self._read_at = time.monotonic()
         if session and transport:
-            self._receive(session, transport, event_pending=sockets[-1] in ready)
+            self._receive(session, transport, ready)
         return True
 
     def _follow_session(self, context: "zmq.Context[zmq.Socket[bytes]]") -> None:
@@ -347,8 +347,8 @@ class Driver:
                 self.core.events.append(partial(log.warning, "keeping the previous keys: %s", error))
             self._transport = Transport(context, session.address, self._keys, self.options.heartbeat)
 
-    def _receive(self, session: Session, transport: Transport, event_pending: bool) -> None:
-        messages = transport.receive(event_pending)
+    def _receive(self, session: Session, transport: Transport, readable: Container[int]) -> None:
+        messages = transport.receive(readable)
         now = time.monotonic()
         for parts in messages:
             self.core.receive(parts, now)

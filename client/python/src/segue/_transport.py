@@ -8,7 +8,9 @@ import re
 import socket as sockets
 import struct
 import sys
+import typing
 from collections import Counter
+from collections.abc import Container
 
 import zmq
 from zmq.utils.monitor import recv_monitor_message
@@ -31,6 +33,8 @@ _MAX_MESSAGES_PER_READ = 256
 _TCP_INFO = struct.Struct("52xI72xQ")
 # At least the size of the answer to a ping, also with encryption.
 _PONG_BYTES = 64
+# Plain integers, because operations on pyzmq's enums take microseconds.
+_SOCKET_EVENTS, _POLLIN, _NOBLOCK, _SNDMORE = map(int, (zmq.EVENTS, zmq.POLLIN, zmq.NOBLOCK, zmq.SNDMORE))
 _monitor_numbers = itertools.count()
 
 
@@ -84,6 +88,24 @@ class Keys:
         self._failures[endpoint] += 1
 
 
+class _PolledSocket:
+    """A ZeroMQ socket that remembers whether it can have input, because ZeroMQ makes two system calls to find out.
+
+    An empty socket announces new input through its descriptor. Any call on the socket can consume that announcement.
+    """
+
+    def __init__(self, socket: "zmq.Socket[bytes]") -> None:
+        self.descriptor = typing.cast(int, socket.get(zmq.FD))
+        #: Must be set after each call on the socket, and when the descriptor is readable.
+        self.may_have_input = True
+        self._socket = socket
+
+    def has_input(self) -> bool:
+        if self.may_have_input:
+            self.may_have_input = bool(typing.cast(int, self._socket.get(_SOCKET_EVENTS)) & _POLLIN)
+        return self.may_have_input
+
+
 class Transport:
     """A DEALER socket for one session. Never blocks. Once the connection fails, `failure` holds the reason."""
 
@@ -109,7 +131,9 @@ class Transport:
         self._socket.zap_domain = b"segue"
         events = sum(_EVENTS) + zmq.EVENT_CONNECTED + zmq.EVENT_HANDSHAKE_SUCCEEDED
         self._monitor = self._socket.get_monitor_socket(events, f"inproc://monitor-{next(_monitor_numbers)}")
-        self.sockets = [self._socket, self._monitor]
+        self._messages, self._events = _PolledSocket(self._socket), _PolledSocket(self._monitor)
+        #: Once has_input() has returned False, one of these becomes readable when input arrives.
+        self.descriptors = [self._messages.descriptor, self._events.descriptor]
         keys.apply(self._socket, endpoint)
         try:
             self._socket.connect(endpoint)
@@ -119,20 +143,31 @@ class Transport:
     def send(self, messages: list[list[bytes]]) -> None:
         try:
             for parts in messages:
-                self._socket.send_multipart(parts, zmq.NOBLOCK)
+                self._messages.may_have_input = True
+                for part in parts[:-1]:
+                    self._socket.send(part, _NOBLOCK | _SNDMORE)
+                self._socket.send(parts[-1], _NOBLOCK)
         except zmq.Again:
             # The connection has already ended, and the unread events have the reason.
             while not self.failure and self._monitor.poll(0):
                 self._read_event()
             self.failure = self.failure or _EVENTS[zmq.EVENT_DISCONNECTED]
 
-    def receive(self, event_pending: bool) -> list[list[bytes]]:
-        messages = []
+    def has_input(self) -> bool:
+        return self._messages.has_input() or self._events.has_input()
+
+    def receive(self, readable: Container[int]) -> list[list[bytes]]:
+        """Returns the messages that have arrived. `readable` has the descriptors that a poll has just found ready."""
+        self._events.may_have_input |= self._events.descriptor in readable
+        event_pending = self._events.has_input()
+        self._messages.may_have_input |= event_pending or self._messages.descriptor in readable
+        messages: list[list[bytes]] = []
         try:
-            for _ in range(_MAX_MESSAGES_PER_READ):
-                messages.append(self._socket.recv_multipart(zmq.NOBLOCK))
+            while self._messages.may_have_input and len(messages) < _MAX_MESSAGES_PER_READ:
+                messages.append(self._socket.recv_multipart(_NOBLOCK))
                 self._answered, self._sample = True, None
         except zmq.Again:
+            self._messages.may_have_input = False
             # Report a failure only after the last message, which may be a Close with the router's reason.
             if event_pending:
                 self._read_event()
