@@ -25,8 +25,8 @@ Result<Connection> Connection::open(ConnectionOptions options) {
   const std::size_t max_frame_bytes = options.max_receive_frame_bytes;
   NameLookup::Resolver resolver = NameLookup::system_resolver;
   if (options.shuffle_routers) resolver = shuffling_resolver(resolver, SystemRandom().next_u64());
-  return ConnectionCore::open(std::move(options), [&](ZmqContext& context, Wakeup& wakeup) {
-    return std::make_unique<RouterLink>(context, wakeup, max_frame_bytes, keys, resolver);
+  return ConnectionCore::open(std::move(options), [&](ZmqContext& context, Poller& poller) {
+    return std::make_unique<RouterLink>(context, poller, max_frame_bytes, keys, resolver);
   });
 }
 

@@ -100,7 +100,7 @@ ConnectionCore::ConnectionCore(ConnectionOptions options, const MakeTransport& m
               {options_.reconnect_min, options_.reconnect_max, options_.attempt_timeout,
                options_.shuffle_routers},
               random_),
-      transport_(make_transport(thread_->context(), mailbox_->wakeup())),
+      transport_(make_transport(thread_->context(), poller_)),
       publisher_(*this),
       admin_(*this),
       admin_timeout_(options_.request_timeout) {}
@@ -116,7 +116,7 @@ Result<Connection> ConnectionCore::open(ConnectionOptions options,
   }
   if (Status valid = check(options); !valid) return valid.error();
   auto core = share_within_process(new ConnectionCore(std::move(options), make_transport));
-  core->thread_->add(core->transport_->poller().fd(), [raw = core.get()] { return raw->run(); });
+  core->thread_->add(core->mailbox_->wakeup().fd(), [raw = core.get()] { return raw->run(); });
   if (Status connected = core->wait_until_ready(); !connected) {
     core->stop();
     return connected.error();
@@ -149,8 +149,8 @@ Status ConnectionCore::wait_until_ready() {
 // ---- the I/O thread
 
 std::optional<TimePoint> ConnectionCore::run() {
-  transport_->poller().wait(Duration::zero());
-  mailbox_->end_sleep(transport_->poller().may_be_ready(mailbox_->wakeup().fd()));
+  poller_.follow_outer();
+  mailbox_->end_sleep();
   poll(clock_.now());
   if (!stopping_) {
     const TimePoint now = clock_.now();
@@ -499,7 +499,7 @@ void ConnectionCore::stop() {
   if (closed_) return;
   closed_ = true;
   mailbox_->post([this] { stopping_ = true; });
-  thread_->finish(transport_->poller().fd());
+  thread_->finish(mailbox_->wakeup().fd());
   if (state() != ConnectionState::kClosed) set_state(ConnectionState::kClosed, std::nullopt);
 }
 

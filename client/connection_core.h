@@ -34,7 +34,7 @@ Error connection_closed();
 class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>,
                              private SessionEvents {
  public:
-  using MakeTransport = std::function<std::unique_ptr<RouterTransport>(ZmqContext&, Wakeup&)>;
+  using MakeTransport = std::function<std::unique_ptr<RouterTransport>(ZmqContext&, Poller&)>;
 
   /// Like Connection::open(), but uses the transport that `make_transport` returns.
   static Result<Connection> open(ConnectionOptions options, const MakeTransport& make_transport);
@@ -115,6 +115,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   const std::string producer_id_;
   const std::shared_ptr<IoThread> thread_ = IoThread::acquire();
   const std::shared_ptr<IoMailbox> mailbox_;
+  Poller poller_{thread_->poller(), mailbox_->wakeup().fd()};
   PublishWindow window_;
   PublishSender publishes_;
   RequestTable requests_;

@@ -45,13 +45,6 @@ bool IoMailbox::begin_sleep() {
   return state_.compare_exchange_strong(expected, State::kSleeping);
 }
 
-void IoMailbox::end_sleep(bool signalled) {
-  state_.exchange(State::kNotified);
-  // A signal can arrive after the thread has already woken, so the state does not show it. If it
-  // stayed set, the thread could never sleep again.
-  if (signalled) wakeup_.clear();
-}
-
 void IoMailbox::close() {
   std::vector<std::shared_ptr<ConsumerCore>> dirty;
   const std::lock_guard lock(mutex_);

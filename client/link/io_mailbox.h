@@ -44,9 +44,8 @@ class IoMailbox {
   /// Returns true if the thread may now wait for wakeup(), after which it must call end_sleep().
   /// Returns false if wake() was called since take_commands().
   bool begin_sleep();
-  /// Marks the thread as awake. Clears the wake-up signal if the poller has reported it
-  /// (`signalled`).
-  void end_sleep(bool signalled);
+  /// Marks the thread as awake, so that wake() makes no system call.
+  void end_sleep() { state_.exchange(State::kNotified); }
   /// Rejects further work. Commands that were already posted remain available to take_commands().
   void close();
 

@@ -1,6 +1,7 @@
 #include "client/link/io_thread.h"
 
 #include <pthread.h>
+#include <sys/epoll.h>
 
 #include <algorithm>
 #include <mutex>
@@ -52,7 +53,7 @@ IoThread::~IoThread() {
 void IoThread::add(int fd, Task task) {
   mailbox_.post([this, fd, added = std::move(task)] {
     tasks_[fd].task = added;
-    poller_.add_fd(fd);
+    SEGUE_CHECK(poller_.change_events(fd, 0, EPOLLIN | EPOLLET));
     run_task(fd);
   });
 }
@@ -95,6 +96,8 @@ void IoThread::run() {
     for (auto at = timers_.begin(); at != timers_.end() && at->first <= now; ++at) {
       runnable.push_back(at->second);
     }
+    std::ranges::sort(runnable);
+    runnable.erase(std::ranges::unique(runnable).begin(), runnable.end());
     for (const int fd : runnable) run_task(fd);
     mailbox_.poll();
   }

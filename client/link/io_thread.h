@@ -32,7 +32,10 @@ class IoThread {
   ~IoThread();
 
   ZmqContext& context() { return context_; }
-  /// Runs `task` now, and again whenever `fd` is readable. `fd` identifies the task until it ends.
+  /// Returns the poller in which a task nests its own, with its `fd` as the alias.
+  Poller& poller() { return poller_; }
+  /// Runs `task` now, and again whenever the Wakeup `fd` is signalled or the task's poller is
+  /// ready. The Wakeup need not be cleared. `fd` identifies the task until it ends.
   void add(int fd, Task task);
   /// Runs the task of `fd` one last time, and waits for it. Requires that this run returns nullopt.
   /// Must not be called from that task.

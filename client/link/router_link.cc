@@ -36,16 +36,15 @@ NameLookup::Resolver shuffling_resolver(NameLookup::Resolver resolver, std::uint
   };
 }
 
-RouterLink::RouterLink(ZmqContext& context, Wakeup& wakeup, std::size_t max_frame_bytes,
+RouterLink::RouterLink(ZmqContext& context, Poller& poller, std::size_t max_frame_bytes,
                        ClientKeys keys, NameLookup::Resolver resolver)
     : max_frame_bytes_(max_frame_bytes),
       keys_(std::move(keys)),
       resolver_(std::move(resolver)),
       context_(context),
+      poller_(poller),
       connection_(std::in_place, context_, poller_, socket_options(max_frame_bytes_, keys_.curve),
-                  resolver_) {
-  poller_.add_fd(wakeup.fd());
-}
+                  resolver_) {}
 
 RouterLink::~RouterLink() {
   disconnect();

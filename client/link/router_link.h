@@ -20,7 +20,7 @@ class RouterLink final : public RouterTransport {
  public:
   /// The references must outlive the link. Receiving a frame over `max_frame_bytes` drops the
   /// connection.
-  RouterLink(ZmqContext& context, Wakeup& wakeup, std::size_t max_frame_bytes, ClientKeys keys = {},
+  RouterLink(ZmqContext& context, Poller& poller, std::size_t max_frame_bytes, ClientKeys keys = {},
              NameLookup::Resolver resolver = NameLookup::system_resolver);
   ~RouterLink() override;
 
@@ -31,14 +31,14 @@ class RouterLink final : public RouterTransport {
   std::string_view broken() override;
   ErrorReason broken_reason() override;
   std::uint64_t received_bytes() override { return connection_->received_bytes(); }
-  Poller& poller() override { return poller_; }
+  Duration prepare_wait(Duration timeout) override { return poller_.prepare_wait(timeout); }
 
  private:
   const std::size_t max_frame_bytes_;
   ClientKeys keys_;
   const NameLookup::Resolver resolver_;
   ZmqContext& context_;
-  Poller poller_;
+  Poller& poller_;
   std::optional<OutgoingConnection> connection_;  // always set; replaced when the keys change
   std::string broken_;
 };

@@ -30,11 +30,9 @@ class RouterTransport {
   virtual ErrorReason broken_reason() { return ErrorReason::kOther; }
   /// Returns the bytes received on this connection, including incomplete frames, or 0 if unknown.
   virtual std::uint64_t received_bytes() { return 0; }
-  /// Returns the poller that is ready when a frame arrives or the connection's Wakeup is signalled.
-  virtual Poller& poller() = 0;
   /// Returns how long the I/O thread may sleep before it must serve this transport again, at most
   /// `timeout`. Returns zero if input is already waiting.
-  virtual Duration prepare_wait(Duration timeout) { return poller().prepare_wait(timeout); }
+  virtual Duration prepare_wait(Duration timeout) = 0;
 };
 
 }  // namespace segue::client

@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <bit>
 #include <cstdlib>
 #include <cstring>
 #include <utility>
@@ -407,19 +408,44 @@ void Wakeup::clear() {
 struct Poller::Impl {
   static constexpr std::size_t kMaxReady = 256;
 
-  const int epoll = epoll_create1(EPOLL_CLOEXEC);
+  /// The data of an epoll event.
+  struct Item {
+    int fd;
+    int alias;  // equals `fd` unless the item belongs to a nested poller
+  };
+
+  static Item item_of(epoll_event event) { return std::bit_cast<Item>(+event.data.u64); }
+  /// Passes the results of the wait that ended at `time` to the sockets.
+  void update_sockets(const Poller& poller, PolledSocket::Clock::time_point time) {
+    for (PolledSocket* socket : sockets) {
+      sockets_are_idle &= socket->on_polled(poller.may_be_ready(socket->descriptor()), time);
+    }
+  }
+
+  int epoll = -1;
+  const Impl* outer = nullptr;
+  int alias = -1;
   std::vector<PolledSocket*> sockets;
+  std::vector<epoll_event> events;  // from the last wait
+  PolledSocket::Clock::time_point waited_until{};
   std::vector<Ready> ready;
   Duration max_timeout = Duration::max();  // applies to the next wait
   bool sockets_are_idle = false;
 };
 
 Poller::Poller() : impl_(std::make_unique<Impl>()) {
+  impl_->epoll = epoll_create1(EPOLL_CLOEXEC);
   SEGUE_CHECK(impl_->epoll >= 0);
 }
 
+Poller::Poller(Poller& outer, int alias) : impl_(std::make_unique<Impl>()) {
+  impl_->epoll = outer.impl_->epoll;
+  impl_->outer = outer.impl_.get();
+  impl_->alias = alias;
+}
+
 Poller::~Poller() {
-  close(impl_->epoll);
+  if (impl_->outer == nullptr) close(impl_->epoll);
 }
 
 void Poller::add(ZmqSocket& socket) {
@@ -446,7 +472,8 @@ void Poller::remove_fd(int fd) {
 
 bool Poller::change_events(int fd, std::uint32_t from, std::uint32_t to) {
   if (from == to) return true;
-  epoll_event event{to, {.fd = fd}};
+  const Impl::Item item{fd, impl_->outer == nullptr ? fd : impl_->alias};
+  epoll_event event{to, {.u64 = std::bit_cast<std::uint64_t>(item)}};
   // A descriptor without events is removed, because epoll would keep reporting its errors.
   const int operation = to == 0 ? EPOLL_CTL_DEL : from == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD;
   return epoll_ctl(impl_->epoll, operation, fd, &event) == 0;
@@ -454,10 +481,6 @@ bool Poller::change_events(int fd, std::uint32_t from, std::uint32_t to) {
 
 void Poller::wake_within(Duration timeout) {
   impl_->max_timeout = std::min(impl_->max_timeout, timeout);
-}
-
-int Poller::fd() const {
-  return impl_->epoll;
 }
 
 Duration Poller::prepare_wait(Duration timeout) {
@@ -468,23 +491,33 @@ Duration Poller::prepare_wait(Duration timeout) {
 }
 
 void Poller::wait(Duration timeout) {
+  SEGUE_CHECK(impl_->outer == nullptr);
   const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(prepare_wait(timeout)).count();
   std::array<epoll_event, Impl::kMaxReady> events;
   const int count = epoll_wait(impl_->epoll, events.data(), static_cast<int>(events.size()),
                                static_cast<int>(wait_ms));
+  impl_->events.assign(events.begin(), events.begin() + std::max(count, 0));
   impl_->ready.clear();
   impl_->sockets_are_idle = count >= 0;
   if (count < 0) {
     SEGUE_CHECK(errno == EINTR);
     return;
   }
-  for (const epoll_event& event : std::span(events).first(static_cast<std::size_t>(count))) {
-    impl_->ready.push_back({event.data.fd, event.events});
+  for (const epoll_event& event : impl_->events) {
+    impl_->ready.push_back({Impl::item_of(event).alias, event.events});
   }
-  const auto now = PolledSocket::Clock::now();
-  for (PolledSocket* socket : impl_->sockets) {
-    impl_->sockets_are_idle &= socket->on_polled(may_be_ready(socket->descriptor()), now);
+  impl_->waited_until = PolledSocket::Clock::now();
+  impl_->update_sockets(*this, impl_->waited_until);
+}
+
+void Poller::follow_outer() {
+  impl_->ready.clear();
+  for (const epoll_event& event : impl_->outer->events) {
+    const Impl::Item item = Impl::item_of(event);
+    if (item.alias == impl_->alias) impl_->ready.push_back({item.fd, event.events});
   }
+  // Other work may have run since that wait. Its time keeps the sockets from trusting old results.
+  impl_->update_sockets(*this, impl_->outer->waited_until);
 }
 
 bool Poller::sockets_are_idle() const {
@@ -499,7 +532,7 @@ bool Poller::may_be_ready(int fd) const {
   for (const Ready& ready : impl_->ready) {
     if (ready.fd == fd) return true;
   }
-  return impl_->ready.size() == Impl::kMaxReady;
+  return (impl_->outer == nullptr ? *impl_ : *impl_->outer).events.size() == Impl::kMaxReady;
 }
 
 ShutdownSignals::ShutdownSignals() {

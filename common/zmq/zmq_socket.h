@@ -195,6 +195,10 @@ class Poller {
   };
 
   Poller();
+  /// Creates a nested poller, which has no descriptor and never waits. Instead, call
+  /// prepare_wait(), let `outer` wait for at most the time that it returns, and then call
+  /// follow_outer(). `outer` must outlive it, and reports all of its items as `alias`.
+  Poller(Poller& outer, int alias);
   ~Poller();
   /// The socket must outlive the poller or be removed.
   void add(ZmqSocket& socket);
@@ -221,10 +225,10 @@ class Poller {
   /// Makes the next wait() block for at most `timeout`.
   void wake_within(Duration timeout);
 
-  /// To nest this poller in another one, call prepare_wait(), wait for fd() for at most the time
-  /// that it returns, and then call wait() with a timeout of zero.
-  int fd() const;
+  /// Returns how long the next wait may block, at most `timeout`.
   Duration prepare_wait(Duration timeout);
+  /// Takes a nested poller's results from the outer poller's last wait(). Makes no system call.
+  void follow_outer();
 
  private:
   struct Impl;

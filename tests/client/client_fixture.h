@@ -42,8 +42,8 @@ class ClientTest : public ::testing::Test {
     return options;
   }
   Result<Connection> try_open(ConnectionOptions settings) {
-    return ConnectionCore::open(std::move(settings), [this](ZmqContext&, Wakeup& wakeup) {
-      return std::make_unique<FakeTransport>(FakeNetwork{{"one", &one_}, {"two", &two_}}, wakeup);
+    return ConnectionCore::open(std::move(settings), [this](ZmqContext&, Poller& poller) {
+      return std::make_unique<FakeTransport>(FakeNetwork{{"one", &one_}, {"two", &two_}}, poller);
     });
   }
   Connection open(ConnectionOptions settings = options()) {

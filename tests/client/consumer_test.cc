@@ -285,8 +285,8 @@ TEST_F(Consuming, AnExclusiveConsumerRetriesOnlyWhileItsOldSessionCanExist) {
   ConsumerSet consumers(requests, mailbox, std::chrono::seconds(30));
   const auto core = std::make_shared<ConsumerCore>("q", ConsumerOptions{.exclusive = true},
                                                    ConsumerCore::Callbacks{}, mailbox, &consumers);
-  Wakeup wakeup;
-  FakeTransport transport({{"one", &one_}}, wakeup);
+  Poller poller;
+  FakeTransport transport({{"one", &one_}}, poller);
   ASSERT_TRUE(transport.connect("one").is_ok());
   TimePoint now{};
   LinkWriter writer(transport, 1, std::chrono::seconds(5), now);

@@ -104,7 +104,8 @@ class BareSession : private SessionEvents {
   ConnectionOptions options_;
   std::shared_ptr<IoMailbox> mailbox_ = std::make_shared<IoMailbox>();
   FakeRouter router_;
-  FakeTransport transport_{{{"router", &router_}}, mailbox_->wakeup()};
+  Poller poller_;
+  FakeTransport transport_{{{"router", &router_}}, poller_};
   PublishWindow window_{options_, [] {}};
   PublishSender publishes_{window_, 1};
   RequestTable requests_;

@@ -2,7 +2,6 @@
 // good instead of only delaying it.
 
 #include <gtest/gtest.h>
-#include <poll.h>
 
 #include <future>
 #include <thread>
@@ -16,8 +15,8 @@ namespace {
 /// Ignores the timeout of prepare_wait(), and runs a hook after sending the first Publish frame.
 class TimerlessTransport final : public FakeTransport {
  public:
-  TimerlessTransport(FakeRouter& router, Wakeup& wakeup, std::function<void()>& after_publish)
-      : FakeTransport({{"one", &router}}, wakeup), after_publish_(after_publish) {}
+  TimerlessTransport(FakeRouter& router, Poller& poller, std::function<void()>& after_publish)
+      : FakeTransport({{"one", &router}}, poller), after_publish_(after_publish) {}
 
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies) override {
     const bool sent = FakeTransport::send(std::move(header), bodies, with_bodies);
@@ -35,9 +34,8 @@ class ClientWakeup : public ClientTest {
   Connection open_without_timers(ConnectionOptions settings = options()) {
     settings.attempt_timeout = kLong;
     one_.edit([](auto& behaviour) { behaviour.hello_ok.set_heartbeat_ms(3'600'000); });
-    return *ConnectionCore::open(std::move(settings), [this](ZmqContext&, Wakeup& wakeup) {
-      wakeup_ = &wakeup;
-      return std::make_unique<TimerlessTransport>(one_, wakeup, after_publish_);
+    return *ConnectionCore::open(std::move(settings), [this](ZmqContext&, Poller& poller) {
+      return std::make_unique<TimerlessTransport>(one_, poller, after_publish_);
     });
   }
   template <typename T>
@@ -47,7 +45,6 @@ class ClientWakeup : public ClientTest {
 
   const Message message_ = Message::to_queue("q", "x");
   std::function<void()> after_publish_;
-  Wakeup* wakeup_ = nullptr;
 };
 
 TEST_F(ClientWakeup, SendsABatchOpenedJustBeforeTheIoThreadSleeps) {
@@ -62,13 +59,24 @@ TEST_F(ClientWakeup, SendsABatchOpenedJustBeforeTheIoThreadSleeps) {
   EXPECT_TRUE(one_.wait_until([&] { return one_.published().size() == 2; }));
 }
 
-// The wake-up signal can arrive after a frame has already woken the I/O thread. The thread must
-// still clear the signal, or it would spin.
-TEST_F(ClientWakeup, ClearsALateSignal) {
-  Connection connection = open_without_timers();
-  wakeup_->signal();
-  pollfd descriptor{wakeup_->fd(), POLLIN, 0};
-  EXPECT_TRUE(eventually([&] { return ::poll(&descriptor, 1, 0) == 0; }, kLong));
+// Nothing clears the Wakeup, so the thread would spin if it waited for a readable descriptor.
+TEST_F(ClientWakeup, EachSignalRunsATaskOnce) {
+  const std::shared_ptr<IoThread> thread = IoThread::acquire();
+  Wakeup wakeup;
+  std::atomic<int> runs = 0;
+  std::atomic<bool> ending = false;
+  thread->add(wakeup.fd(), [&]() -> std::optional<TimePoint> {
+    if (ending) return std::nullopt;
+    ++runs;
+    return SystemClock().now() + std::chrono::hours(1);
+  });
+  for (int expected = 1; expected <= 20; ++expected) {
+    EXPECT_TRUE(eventually([&] { return runs >= expected; }));
+    if (expected < 20) wakeup.signal();
+  }
+  ending = true;
+  thread->finish(wakeup.fd());
+  EXPECT_EQ(runs, 20);
 }
 
 TEST_F(ClientWakeup, PublishesRequestsAndAcksNeverWaitForATimer) {

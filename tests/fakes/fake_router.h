@@ -325,9 +325,8 @@ using FakeNetwork = std::map<std::string, FakeRouter*>;
 /// Connects a client to the routers of a FakeNetwork.
 class FakeTransport : public RouterTransport {
  public:
-  FakeTransport(FakeNetwork network, Wakeup& wakeup) : network_(std::move(network)) {
-    poller_.add_fd(wakeup.fd());
-  }
+  FakeTransport(FakeNetwork network, Poller& poller)
+      : network_(std::move(network)), poller_(poller) {}
 
   segue::Status connect(const std::string& endpoint) override {
     const auto at = network_.find(endpoint);
@@ -355,14 +354,13 @@ class FakeTransport : public RouterTransport {
   std::string_view broken() override {
     return router_ != nullptr && router_->refuses() ? "nothing is listening" : "";
   }
-  Poller& poller() override { return poller_; }
   Duration prepare_wait(Duration timeout) override {
     return broken().empty() ? timeout : Duration::zero();
   }
 
  private:
   const FakeNetwork network_;
-  Poller poller_;
+  Poller& poller_;
   FakeRouter* router_ = nullptr;
   std::shared_ptr<FakeRouter::Inbox> inbox_;
 };

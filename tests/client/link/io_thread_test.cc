@@ -21,9 +21,9 @@ class SharedIoThreads : public ClientTest {
   SharedIoThreads() {
     for (unsigned i = 0; i < 3 * std::max(1u, std::thread::hardware_concurrency()); ++i) {
       FakeRouter& router = routers_.emplace_back();
-      connections_.push_back(*ConnectionCore::open(options(), [&](ZmqContext&, Wakeup& wakeup) {
+      connections_.push_back(*ConnectionCore::open(options(), [&](ZmqContext&, Poller& poller) {
         return std::make_unique<FakeTransport>(FakeNetwork{{"one", &router}, {"two", &router}},
-                                               wakeup);
+                                               poller);
       }));
     }
   }

@@ -14,9 +14,9 @@ namespace {
 TEST(RouterLink, DiscardsFramesQueuedOnARefusedConnection) {
   const TempDir directory;
   const std::string endpoint = "ipc://" + directory.path() + "/r";
-  Wakeup wakeup;
+  Poller link_poller;
   ZmqContext link_context;
-  RouterLink link(link_context, wakeup, 1 << 20);
+  RouterLink link(link_context, link_poller, 1 << 20);
   ASSERT_TRUE(link.connect(endpoint).is_ok());
   ASSERT_TRUE(link.send("stale", {}, false));
   ASSERT_TRUE(eventually([&] { return !link.broken().empty(); }));

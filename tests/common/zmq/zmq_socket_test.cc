@@ -4,6 +4,7 @@
 
 #include <thread>
 
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/reserved_port.h"
 
 namespace segue {
@@ -197,6 +198,44 @@ TEST(Poller, DoesNotSleepWhileAMessageIsUnread) {
     EXPECT_LT(time_in_wait(poller, seconds(20)), seconds(10));
   }
   EXPECT_TRUE(router.receive(message));
+}
+
+TEST(Poller, ANestedPollerGetsOnlyItsOwnResults) {
+  Wakeup quiet;
+  Wakeup signalled;
+  Poller outer;
+  Poller first(outer, 1001);
+  Poller second(outer, 1002);
+  first.add_fd(quiet.fd());
+  second.add_fd(signalled.fd());
+  signalled.signal();
+  outer.wait(seconds(20));
+  ASSERT_EQ(outer.ready().size(), 1u);
+  EXPECT_EQ(outer.ready()[0].fd, 1002);
+  first.follow_outer();
+  second.follow_outer();
+  EXPECT_TRUE(first.ready().empty());
+  EXPECT_TRUE(second.may_be_ready(signalled.fd()));
+}
+
+// A slow handler of one connection delays the others on its thread, which must then not take their
+// routers for silent.
+TEST(Poller, ANestedPollerDoesNotTrustAnOldWait) {
+  ZmqContext context;
+  ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});
+  ZmqSocket dealer(context, ZmqSocket::Kind::kDealer, {});
+  ASSERT_TRUE(router.bind("tcp://127.0.0.1:*").is_ok());
+  Poller outer;
+  Poller nested(outer, 1001);
+  nested.add(router);
+  outer.wait(nested.prepare_wait(std::chrono::milliseconds(1)));
+  ASSERT_TRUE(dealer.connect(router.bound_endpoint()).is_ok());
+  ASSERT_TRUE(dealer.send("", "late"));
+  WireMessage message;
+  EXPECT_TRUE(eventually([&] {
+    nested.follow_outer();
+    return router.receive(message);
+  }));
 }
 
 }  // namespace
