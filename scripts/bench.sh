@@ -14,6 +14,7 @@ usage: ./dev bench BENCHMARK [OPTION...] [--save]
   placement           compare replicas with and without encryption with RabbitMQ, whose clients use other nodes
   mosquitto           compare MQTT with Mosquitto
   python              compare the Python client with pika
+  tools               the time to move, delete, export, import and list, with the command and over HTTP
   encryption          the cost of CURVE
   queues              the memory and recovery time of 100,000 queues
   moves               the pause and speed of a shard move
@@ -56,10 +57,10 @@ case ${1:---help} in
     build release segue_programs
     driver=("${python[@]}" tests/bench/clients.py)
     ;;
-  mqtt | mqtt-tls)
+  mqtt | mqtt-tls | tools)
     scripts/deps.sh --quiet build test
     build release segue_programs
-    driver=("${python[@]}" tests/bench/mqtt.py)
+    driver=("${python[@]}" "tests/bench/${1%-tls}.py")
     ;;
   encryption | queues | moves | scaling | sizing | garbage | churn)
     scripts/deps.sh --quiet build

@@ -17,7 +17,8 @@ namespace segue::router::api {
 
 namespace {
 
-constexpr std::uint64_t kSelectionPageBytes = 64 << 10;
+// A browse shows only a few messages, so it reads less at a time than a redrive or a removal.
+constexpr std::uint64_t kShownPageBytes = 64 << 10;
 constexpr const char* kNotDeadLettered = "the message was not dead-lettered; specify to_queue";
 
 class ApiMessageSession final : public MessageSession {
@@ -96,7 +97,7 @@ Reply browse_messages(Call& call) {
                            .filter = std::move(filter),
                            .start = {.after = after},
                            .includes_new = true,
-                           .page_bytes = kSelectionPageBytes});
+                           .page_bytes = kShownPageBytes});
   const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
   MessageWriter rows(call, {false, truncate});
   rows.json.begin_object().key("items").begin_array();
@@ -176,8 +177,7 @@ Status act_on_matches(MessageSession& session, const Call& call, const Selection
                       const std::function<Status(Matches&)>& act, JsonWriter& json) {
   QueueScan scan(session, {.queue = call["queue"],
                            .filter = selection.filter,
-                           .start = selection.start.value_or(ScanCursor()),
-                           .page_bytes = kSelectionPageBytes});
+                           .start = selection.start.value_or(ScanCursor())});
   const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
   while (scan.has_more() && left() > 0 && std::chrono::steady_clock::now() < deadline) {
     SEGUE_ASSIGN_OR_RETURN(matches, scan.next(left()));
