@@ -1,7 +1,7 @@
 #include "storage/catalog/catalog_image.h"
 
-#include <bit>
 #include <fmt/format.h>
+#include <bit>
 
 #include <map>
 #include <string_view>
