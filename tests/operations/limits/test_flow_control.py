@@ -233,9 +233,12 @@ def test_waiting_uploads_hold_little_and_a_long_wait_names_the_holders(photo_ser
             with contextlib.suppress(BlockingIOError):
                 sent[one] += one.send(frames[at:at + step])
 
+    def memory_alarms():  # the uploads can also outrun the checkpoints, which raises a disk alarm
+        return [alarm for alarm in photo_server.get("overview")["alarms"] if alarm["resource"] == "memory_wait"]
+
     def trickle_until_the_alarm():
         send(64 * KIB)
-        return [alarm for alarm in photo_server.get("overview")["alarms"] if alarm["resource"] == "memory_wait"]
+        return memory_alarms()
 
     alarm, = eventually(trickle_until_the_alarm, timeout=120)
     assert len(re.findall(r"camera.*? on connection r1/\d+ with 15", alarm["reason"])) == 3
@@ -249,7 +252,7 @@ def test_waiting_uploads_hold_little_and_a_long_wait_names_the_holders(photo_ser
     assert "The largest holders are camera" in photo_server.segue("status", "--json", code=1)
 
     eventually(lambda: send(len(frames)) or photo_server.get("queues/%2F/photos")["messages"] == 40, timeout=120)
-    assert photo_server.get("overview")["alarms"] == []
+    assert memory_alarms() == []
 
 
 def test_devices_at_their_receive_maximum_hold_no_delivery_memory(photo_server, connect):

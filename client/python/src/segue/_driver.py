@@ -316,7 +316,8 @@ class Driver:
         assert wakeup
         descriptors = [wakeup.fileno(), *(transport.descriptors if transport else [])]
         timeout = 0 if transport and (transport.failure or transport.has_input()) else deadline - time.monotonic()
-        ready = dict(zmq.zmq_poll([(each, zmq.POLLIN) for each in descriptors], math.ceil(max(timeout, 0) * 1000)))
+        polled = zmq.zmq_poll([(each, zmq.POLLIN) for each in descriptors], math.ceil(max(timeout, 0) * 1000))
+        ready: Container[object] = dict(polled)
         if descriptors[0] in ready:
             wakeup.clear()
         self._read_at = time.monotonic()
@@ -347,7 +348,7 @@ class Driver:
                 self.core.events.append(partial(log.warning, "keeping the previous keys: %s", error))
             self._transport = Transport(context, session.address, self._keys, self.options.heartbeat)
 
-    def _receive(self, session: Session, transport: Transport, readable: Container[int]) -> None:
+    def _receive(self, session: Session, transport: Transport, readable: Container[object]) -> None:
         messages = transport.receive(readable)
         now = time.monotonic()
         for parts in messages:

@@ -156,7 +156,7 @@ class Transport:
     def has_input(self) -> bool:
         return self._messages.has_input() or self._events.has_input()
 
-    def receive(self, readable: Container[int]) -> list[list[bytes]]:
+    def receive(self, readable: Container[object]) -> list[list[bytes]]:
         """Returns the messages that have arrived. `readable` has the descriptors that a poll has just found ready."""
         self._events.may_have_input |= self._events.descriptor in readable
         event_pending = self._events.has_input()
