@@ -1,4 +1,5 @@
 #include <csignal>
+#include <cstdlib>
 #include <memory>
 #include <optional>
 #include <string>
@@ -91,6 +92,8 @@ int run(ClusterConfig& config, const node::LoadedDefinitions& definitions,
   }
   // As the first process of a container, this one inherits children that it must not wait for.
   std::signal(SIGCHLD, SIG_IGN);
+  // LeakSanitizer waits for a child of its own at the exit.
+  std::atexit([] { std::signal(SIGCHLD, SIG_DFL); });
   ServiceLoop loop(ServerRole::kRouterAndNode, arguments, config);
   Logger& log = loop.log();
   SystemRandom random;
