@@ -92,6 +92,15 @@ if(CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo|MinSizeRel)$" AND NOT SEGU
   set(SEGUE_HARDENING -fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
 endif()
 
+# Not every build of GCC does this by default. A library that is named but unused would be needed at run time.
+add_link_options(LINKER:--as-needed)
+
+# CMake also searches its own prefix. With conda-forge's CMake, the programs would then load that prefix's OpenSSL.
+file(REAL_PATH ${CMAKE_ROOT}/../.. cmake_prefix)
+if(EXISTS ${cmake_prefix}/conda-meta)
+  list(APPEND CMAKE_IGNORE_PREFIX_PATH ${cmake_prefix})
+endif()
+
 find_package(Threads REQUIRED)
 find_package(Protobuf REQUIRED)
 find_package(PkgConfig REQUIRED)
