@@ -103,7 +103,9 @@ ConnectionCore::ConnectionCore(ConnectionOptions options, const MakeTransport& m
       transport_(make_transport(thread_->context(), poller_)),
       publisher_(*this),
       admin_(*this),
-      admin_timeout_(options_.request_timeout) {}
+      admin_timeout_(options_.request_timeout) {
+  mailbox_->set_sender([this] { return send_settlements(); });
+}
 
 ConnectionCore::~ConnectionCore() {
   stop();
@@ -146,11 +148,19 @@ Status ConnectionCore::wait_until_ready() {
   return error;
 }
 
+bool ConnectionCore::send_settlements() {
+  if (departure_.deadline() || !session_.send_settlements(clock_.now())) return false;
+  // Sending can consume the socket's announcement of input, for which the I/O thread is waiting.
+  constexpr Duration kIdle = std::chrono::minutes(1);
+  return transport_->prepare_wait(kIdle) >= kIdle;
+}
+
 // ---- the I/O thread
 
 std::optional<TimePoint> ConnectionCore::run() {
-  poller_.follow_outer();
+  const auto running = mailbox_->lock_connection();
   mailbox_->end_sleep();
+  poller_.follow_outer();
   poll(clock_.now());
   if (!stopping_) {
     const TimePoint now = clock_.now();

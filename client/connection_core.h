@@ -29,8 +29,8 @@ namespace segue::client {
 
 Error connection_closed();
 
-/// Implements Connection. Owns its components and runs them on an I/O thread, which is the only
-/// thread that touches the session, the request table and the consumer set.
+/// Implements Connection. Owns its components and runs them on an I/O thread. Only
+/// send_settlements() touches the session, the request table and the consumer set on other threads.
 class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>,
                              private SessionEvents {
  public:
@@ -91,6 +91,8 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   /// Disconnects, removes this connection from its I/O thread, and fails all pending operations
   /// with CLOSED.
   void stop();
+  /// Sends the pending acks while the I/O thread sleeps. See IoMailbox::set_sender().
+  bool send_settlements();
 
   // ---- I/O thread
   /// Handles input, commands and timers once. Returns the next deadline, or nullopt after stop().

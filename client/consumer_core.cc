@@ -238,10 +238,13 @@ void ConsumerCore::mark_dirty(std::unique_lock<std::mutex>& lock, bool urgent) {
   const bool more_urgent = urgent && !urgent_;
   dirty_ = true;
   urgent_ = urgent_ || urgent;
+  // An application that has settled its last job has time to send, which saves waking a thread.
+  const bool is_idle = more_urgent && !settled_.empty() && buffer_.empty() && held_.empty();
   lock.unlock();
-  if (first) {
-    mailbox_->add_dirty(shared_from_this());
-  } else if (more_urgent) {
+  if (first) mailbox_->add_dirty(shared_from_this());
+  if (is_idle) {
+    mailbox_->send_or_wake();
+  } else if (first || more_urgent) {
     mailbox_->wake();
   }
 }

@@ -68,6 +68,8 @@ class ConsumerSet final : public ConsumerOwner {
   /// Call before sending requests. If any request is waiting, all settlements are sent immediately,
   /// so that the request sees their effect.
   void poll(TimePoint now, LinkWriter* writer);
+  /// Does the part of poll() that sends the batched settlements. Runs no code of the application.
+  void send_settlements(TimePoint now, LinkWriter* writer);
   std::optional<TimePoint> deadline() const { return deadline_; }
   /// Fails all consumers and pending operations, because the connection has closed.
   void close(const Error& reason);
@@ -123,7 +125,6 @@ class ConsumerSet final : public ConsumerOwner {
   void set_timer(std::uint64_t number, TimePoint at);
   void run_timers(TimePoint now);
   void note_deadline(TimePoint at);
-  void send_settlements(TimePoint now, LinkWriter* writer);
   void send_settle(std::uint64_t consumer, const std::vector<SettledRange>& ranges, Settled settled,
                    LinkWriter& writer);
 

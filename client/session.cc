@@ -206,6 +206,14 @@ void Session::poll(TimePoint now) {
   }
 }
 
+bool Session::send_settlements(TimePoint now) {
+  if (phase_ != Phase::kReady || failure_) return false;
+  const std::optional<TimePoint> deadline = parts_.consumers.deadline();
+  writer_->set_now(now);
+  parts_.consumers.send_settlements(now, &*writer_);
+  return writer_->ok() && !parts_.requests.has_waiting() && parts_.consumers.deadline() == deadline;
+}
+
 TimePoint Session::deadline(TimePoint now) const {
   TimePoint at = now + std::chrono::seconds(60);
   const auto sooner = [&at](std::optional<TimePoint> other) {

@@ -48,6 +48,8 @@ class Session {
   void on_broken(std::string_view text, ErrorReason reason);
   /// Sends all pending output and checks the heartbeat timers.
   void poll(TimePoint now);
+  /// Sends only the consumers' pending settlements. Returns false if poll() has work to do.
+  bool send_settlements(TimePoint now);
   /// Returns when poll() must run again even if no event occurs.
   TimePoint deadline(TimePoint now) const;
   /// Sends a Close frame if the session is established.

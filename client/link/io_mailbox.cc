@@ -15,10 +15,15 @@ bool IoMailbox::post(Command command) {
 }
 
 void IoMailbox::add_dirty(std::shared_ptr<ConsumerCore> consumer) {
-  {
-    const std::lock_guard lock(mutex_);
-    if (closed_) return;
-    dirty_.push_back(std::move(consumer));
+  const std::lock_guard lock(mutex_);
+  if (!closed_) dirty_.push_back(std::move(consumer));
+}
+
+void IoMailbox::send_or_wake() {
+  // The state also keeps a callback from locking the mutex that its own thread holds.
+  if (state_ == State::kSleeping) {
+    const std::unique_lock lock(connection_mutex_, std::try_to_lock);
+    if (lock && sender_ && sender_()) return;
   }
   wake();
 }
@@ -46,6 +51,7 @@ bool IoMailbox::begin_sleep() {
 }
 
 void IoMailbox::close() {
+  sender_ = nullptr;
   std::vector<std::shared_ptr<ConsumerCore>> dirty;
   const std::lock_guard lock(mutex_);
   closed_ = true;

@@ -9,8 +9,8 @@
 
 namespace segue::client {
 
-/// Numbers and sends the frames of one session, on the I/O thread. The router requires consecutive
-/// frame numbers, so the first failed send ends the session.
+/// Numbers and sends the frames of one session. The router requires consecutive frame numbers, so
+/// the first failed send ends the session.
 class LinkWriter {
  public:
   LinkWriter(RouterTransport& transport, std::uint64_t epoch, Duration heartbeat, TimePoint now)

@@ -12,7 +12,7 @@
 
 namespace segue::client {
 
-/// Carries frames to and from one router at a time. Used only on the I/O thread.
+/// Carries frames to and from one router at a time. Not thread-safe.
 class RouterTransport {
  public:
   virtual ~RouterTransport() = default;

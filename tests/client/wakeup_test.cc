@@ -12,6 +12,8 @@
 namespace segue::client {
 namespace {
 
+thread_local int frames_from_this_thread = 0;
+
 /// Ignores the timeout of prepare_wait(), and runs a hook after sending the first Publish frame.
 class TimerlessTransport final : public FakeTransport {
  public:
@@ -20,6 +22,7 @@ class TimerlessTransport final : public FakeTransport {
 
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies) override {
     const bool sent = FakeTransport::send(std::move(header), bodies, with_bodies);
+    ++frames_from_this_thread;
     if (with_bodies && after_publish_) std::exchange(after_publish_, nullptr)();
     return sent;
   }
@@ -91,6 +94,22 @@ TEST_F(ClientWakeup, PublishesRequestsAndAcksNeverWaitForATimer) {
     ASSERT_LT(std::chrono::steady_clock::now() - start, kLong);
     ASSERT_TRUE(one_.wait_until([&] { return one_.settles().size() == i; }));
   }
+}
+
+TEST_F(ClientWakeup, AnIdleConsumerSendsItsOwnAcks) {
+  Connection connection = open_without_timers();
+  Consumer consumer = *connection.subscribe("q", {.prefetch = 1});
+  frames_from_this_thread = 0;
+  std::uint64_t tag = 0;
+  // The I/O thread still sends an ack that comes before it has gone to sleep.
+  EXPECT_TRUE(eventually([&] {
+    one_.deliver(1, ++tag, {"x"});
+    const Result<Delivery> delivery = consumer.next(kLong);
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    delivery->ack();
+    EXPECT_TRUE(one_.wait_until([&] { return one_.settles().size() == tag; }));
+    return frames_from_this_thread > 0;
+  }));
 }
 
 TEST_F(ClientWakeup, AFullBatchWakesTheIoThread) {
