@@ -113,10 +113,12 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
     tracer.on_discarded(lane, sequences, counted, clock.wall_ms);
   }
   failure_reasons_.erase(lane.messages.id(), sequences);
-  log_removal(lane, sequences, reason == RemovalReason::kAcked);
+  // After a crash, a replaced message is replaced again, so its removal can wait like an ack.
+  log_removal(lane, sequences,
+              reason == RemovalReason::kAcked || reason == RemovalReason::kReplaced);
 }
 
-void ShardSettler::log_removal(Lane& lane, NumberRange sequences, bool is_ack) {
+void ShardSettler::log_removal(Lane& lane, NumberRange sequences, bool may_wait) {
   if (!lane.logged()) return lane.messages.apply_settle(sequences, context_.disk);
   if (const std::uint64_t from = lane.messages.unlogged_from().value; from <= sequences.last) {
     lane.messages.apply_settle({std::max(from, sequences.first), sequences.last}, context_.disk);
@@ -125,7 +127,7 @@ void ShardSettler::log_removal(Lane& lane, NumberRange sequences, bool is_ack) {
   }
   removals_.add(lane.messages.id(), sequences);
   waiting_acks_ += sequences.count();
-  if (!is_ack || waiting_acks_ >= kMaxWaitingAcks) return schedule_flush();
+  if (!may_wait || waiting_acks_ >= kMaxWaitingAcks) return schedule_flush();
   // An acked message counts against max_bytes until the ack commits. With the longer delay, a
   // virtual host whose consumers keep up could look full.
   const bool waits_longer = leader_.is_replicated() && !lane.messages.totals().max_bytes;
@@ -161,7 +163,7 @@ void ShardSettler::replace(Lane& lane, Sequence sequence) {
   } else {
     // Do not wait for the consumer. The newer message may leave first, and a crash would then bring
     // this one back.
-    log_removal(lane, one, /*is_ack=*/false);
+    log_removal(lane, one, /*may_wait=*/false);
   }
   context_.queues.note_memory(lane);
 }
@@ -409,7 +411,7 @@ void ShardSettler::propose_batch(SettlementBatch& batch, bool sync) {
 }
 
 Duration ShardSettler::flush_due_in() const {
-  if (leader_.has_unwritten() || sync_removals_ || !flush_scheduled_) return Duration::zero();
+  if (leader_.has_unwritten() || !flush_scheduled_) return Duration::zero();
   return std::max(flush_due_ - context_.clock.now, Duration::zero());
 }
 
@@ -448,11 +450,11 @@ std::vector<DeferredReply> ShardSettler::abandon() {
   return std::exchange(replies_, {});
 }
 
-void ShardSettler::reply_after_removals(DeferredReply reply, bool sync) {
+void ShardSettler::reply_after_removals(DeferredReply reply, bool sync, bool may_wait) {
   if (!has_unflushed() && !leader_.has_pending()) return leader_.send(std::move(reply));
   replies_.push_back(std::move(reply));
   sync_removals_ = sync_removals_ || sync;
-  schedule_flush();
+  if (!may_wait || !flush_scheduled_) schedule_flush();
 }
 
 void ShardSettler::schedule_flush(Duration delay) {

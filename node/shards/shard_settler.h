@@ -81,8 +81,9 @@ class ShardSettler {
   void wake(Lane& lane) { context_.queues.wake(lane); }
 
   /// Sends `reply` after all earlier message removals have committed to the shard's log. If `sync`
-  /// is set, also requests an fsync for the removals that flush() has not yet submitted.
-  void reply_after_removals(DeferredReply reply, bool sync);
+  /// is set, also requests an fsync for the removals that flush() has not yet submitted. With
+  /// `may_wait`, that flush comes no earlier than it would without the reply.
+  void reply_after_removals(DeferredReply reply, bool sync, bool may_wait = false);
   /// Makes the next flush() request an fsync when it submits message removals to the log.
   void sync_removals() { sync_removals_ = true; }
   /// Submits the batched changes to the shard's log. If the log is out of space, or a backup holds
@@ -110,7 +111,8 @@ class ShardSettler {
   };
 
   LaneMessages::Next next_unexpired(Lane& lane, std::uint32_t max_count);
-  void log_removal(Lane& lane, NumberRange sequences, bool is_ack);
+  /// With `may_wait`, the removal waits briefly to share a write. See ShardContext::ack_delay.
+  void log_removal(Lane& lane, NumberRange sequences, bool may_wait);
   void replace(Lane& lane, Sequence sequence);
   /// Discards the returned deliveries in `sequences` that were replaced, and passes the other
   /// ranges to `handle`. Returns false and does nothing if none was replaced.

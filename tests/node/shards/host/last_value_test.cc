@@ -155,6 +155,21 @@ TEST_F(LastValues, AReplacedDeliveryDoesNotReturnAfterACrash) {
   EXPECT_EQ(drain(), Values{});
 }
 
+TEST_F(LastValues, AReplacementNeedsNoWriteOfItsOwn) {
+  options.ack_delay = std::chrono::milliseconds(10);
+  open();
+  declare_last_value(*this);
+  put_values(*this, {"a=1"});
+  const std::size_t records = disk.log().size();
+  put_values(*this, {"a=2"});
+  EXPECT_EQ(disk.log().size(), records + 1);
+  EXPECT_EQ(status(1).ready(), 1u);
+  clock.advance(options.ack_delay);
+  run_until_idle();
+  EXPECT_EQ(disk.log().size(), records + 2);
+  EXPECT_TRUE(disk.last_record_syncs);
+}
+
 TEST_F(LastValues, AResentPublishDoesNotReplaceANewerValue) {
   declare_last_value(*this);
   put_values(*this, {"a=1"}, {}, 1);
@@ -348,6 +363,9 @@ TEST(LastValueCrashes, TheQueueAlwaysHasTheNewestConfirmedValues) {
     SCOPED_TRACE(fmt::format("seed {}", seed));
     std::mt19937 random(seed);
     MovableNode node;
+    // The clock stands still, so a removal is then logged only together with a later write.
+    if (seed % 2 == 1) node.options.ack_delay = std::chrono::milliseconds(10);
+    node.open();
     declare_last_value(node);
     std::map<std::string, std::string> model;
     for (int step = 0; step < 60; ++step) {
