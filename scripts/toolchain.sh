@@ -15,7 +15,8 @@ install_packages() { micromamba create --quiet --yes --prefix "/opt/segue-$1" --
 
 # GCC gets a prefix of its own and no dependencies, so that it compiles against only Debian's libraries.
 platform=linux-$(uname -m | sed s/x86_//)
-install_packages gcc --no-deps {binutils_impl,ld_impl}_"$platform" {libgcc,libstdcxx,libsanitizer}="$gcc_version" \
+install_packages gcc --no-deps {binutils_impl,ld_impl}_"$platform" \
+  {libgcc,libgomp,libstdcxx,libsanitizer}="$gcc_version" \
   {gcc_impl,gxx_impl,libgcc-devel,libstdcxx-devel}_"$platform=$gcc_version"
 for name in gcc g++ cc c++; do
   rm -f "/usr/local/bin/$name"
