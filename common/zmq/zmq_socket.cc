@@ -104,6 +104,16 @@ zmq::message_t frame_of(const std::vector<SharedBytes>& chunks,
   return frame;
 }
 
+/// Sends without blocking. Returns false if the peer has gone, or its queue is full.
+bool send_frame(zmq::socket_t& socket, zmq::message_t frame, bool more) {
+  while (zmq_msg_send(frame.handle(), socket.handle(), ZMQ_DONTWAIT | (more ? ZMQ_SNDMORE : 0)) <
+         0) {
+    if (zmq_errno() == EHOSTUNREACH || zmq_errno() == EAGAIN) return false;
+    SEGUE_CHECK(zmq_errno() == EINTR);  // anything else means that the socket is unusable
+  }
+  return true;
+}
+
 std::vector<std::string> read_frames(PolledSocket& socket) {
   std::vector<std::string> frames;
   zmq::message_t frame;
@@ -291,30 +301,16 @@ bool ZmqSocket::send(std::string_view peer, std::string header,
                      const ByteCounter& unsent) {
   zmq::socket_t& socket = impl_->socket.use();
   const bool more = with_bodies || !bodies.empty();
-  try {
-    const auto first = zmq::send_flags::dontwait | zmq::send_flags::sndmore;
-    if (impl_->kind == Kind::kRouter) {
-      // The first frame is the peer's routing id. Sending it fails if the peer is gone or its queue
-      // is full. Once ZeroMQ accepts this frame, it accepts the rest of the message.
-      if (!socket.send(zmq::const_buffer(peer.data(), peer.size()), first)) return false;
-    }
-    if (!socket.send(frame_of(std::move(header), unsent), more ? first : zmq::send_flags::dontwait))
-      return false;
-    if (more && !socket.send(frame_of(bodies, unsent), zmq::send_flags::dontwait)) return false;
-    return true;
-  } catch (const zmq::error_t& error) {
-    // EHOSTUNREACH: the peer has gone. Anything else means the socket itself is unusable.
-    SEGUE_CHECK(error.num() == EHOSTUNREACH || error.num() == EAGAIN || error.num() == EINTR);
-    return false;
-  }
+  // The first frame is the peer's routing id. Sending it fails if the peer is gone or its queue is
+  // full. Once ZeroMQ accepts this frame, it accepts the rest of the message.
+  if (impl_->kind == Kind::kRouter && !send_frame(socket, zmq::message_t(peer), true)) return false;
+  if (!send_frame(socket, frame_of(std::move(header), unsent), more)) return false;
+  return !more || send_frame(socket, frame_of(bodies, unsent), false);
 }
 
 void ZmqSocket::send_frames(const std::vector<std::string>& frames) {
   for (const std::string& frame : frames) {
-    const int flags = ZMQ_DONTWAIT | (&frame == &frames.back() ? 0 : ZMQ_SNDMORE);
-    while (zmq_send(impl_->socket.use().handle(), frame.data(), frame.size(), flags) < 0) {
-      if (zmq_errno() != EINTR) return;
-    }
+    if (!send_frame(impl_->socket.use(), zmq::message_t(frame), &frame != &frames.back())) return;
   }
 }
 

@@ -1,7 +1,9 @@
 #include "common/zmq/zmq_socket.h"
 
 #include <gtest/gtest.h>
+#include <unistd.h>
 
+#include <csignal>
 #include <thread>
 
 #include "tests/fakes/eventually.h"
@@ -198,6 +200,31 @@ TEST(Poller, DoesNotSleepWhileAMessageIsUnread) {
     EXPECT_LT(time_in_wait(poller, seconds(20)), seconds(10));
   }
   EXPECT_TRUE(router.receive(message));
+}
+
+// An application's threads send their own acks, and can have any signal handlers.
+TEST(ZmqSocket, ASignalDoesNotFailASend) {
+  ZmqContext context;
+  ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});
+  ASSERT_TRUE(router.bind("inproc://router").is_ok());
+  std::vector<ZmqSocket> dealers;
+  for (int i = 0; i < 100; ++i) {
+    dealers.emplace_back(context, ZmqSocket::Kind::kDealer, ZmqSocket::Options{});
+    ASSERT_TRUE(dealers.back().connect("inproc://router").is_ok());
+  }
+  const auto previous = std::signal(SIGALRM, [](int) {});
+  ::ualarm(50, 50);
+  int failures = 0;
+  for (int round = 0; round < 300; ++round) {
+    // A socket makes the call that a signal can interrupt only about once in a millisecond.
+    // A sleep would never end under these signals.
+    const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(2);
+    while (std::chrono::steady_clock::now() < until) continue;
+    for (ZmqSocket& dealer : dealers) failures += dealer.send("", "x") ? 0 : 1;
+  }
+  ::ualarm(0, 0);
+  std::signal(SIGALRM, previous);
+  EXPECT_EQ(failures, 0);
 }
 
 TEST(Poller, ANestedPollerGetsOnlyItsOwnResults) {
