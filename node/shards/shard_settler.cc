@@ -113,9 +113,11 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
     tracer.on_discarded(lane, sequences, counted, clock.wall_ms);
   }
   failure_reasons_.erase(lane.messages.id(), sequences);
-  // After a crash, a replaced message is replaced again, so its removal can wait like an ack.
-  log_removal(lane, sequences,
-              reason == RemovalReason::kAcked || reason == RemovalReason::kReplaced);
+  // After a crash, a replaced message is replaced again, so its removal can wait like an ack. But
+  // until then it counts against max_bytes, which would refuse the next value.
+  const bool is_free_replacement =
+      reason == RemovalReason::kReplaced && !lane.messages.totals().max_bytes;
+  log_removal(lane, sequences, reason == RemovalReason::kAcked || is_free_replacement);
 }
 
 void ShardSettler::log_removal(Lane& lane, NumberRange sequences, bool may_wait) {
@@ -450,11 +452,11 @@ std::vector<DeferredReply> ShardSettler::abandon() {
   return std::exchange(replies_, {});
 }
 
-void ShardSettler::reply_after_removals(DeferredReply reply, bool sync, bool may_wait) {
+void ShardSettler::reply_after_removals(DeferredReply reply, bool sync) {
   if (!has_unflushed() && !leader_.has_pending()) return leader_.send(std::move(reply));
   replies_.push_back(std::move(reply));
   sync_removals_ = sync_removals_ || sync;
-  if (!may_wait || !flush_scheduled_) schedule_flush();
+  schedule_flush();
 }
 
 void ShardSettler::schedule_flush(Duration delay) {

@@ -81,9 +81,8 @@ class ShardSettler {
   void wake(Lane& lane) { context_.queues.wake(lane); }
 
   /// Sends `reply` after all earlier message removals have committed to the shard's log. If `sync`
-  /// is set, also requests an fsync for the removals that flush() has not yet submitted. With
-  /// `may_wait`, that flush comes no earlier than it would without the reply.
-  void reply_after_removals(DeferredReply reply, bool sync, bool may_wait = false);
+  /// is set, also requests an fsync for the removals that flush() has not yet submitted.
+  void reply_after_removals(DeferredReply reply, bool sync);
   /// Makes the next flush() request an fsync when it submits message removals to the log.
   void sync_removals() { sync_removals_ = true; }
   /// Submits the batched changes to the shard's log. If the log is out of space, or a backup holds

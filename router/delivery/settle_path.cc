@@ -102,7 +102,6 @@ bool SettlePath::forward(Subscription& subscription, const v1::Settle& settle, c
   }
   if (join->confirm_id != 0) {
     translated.settle.set_confirm_id(confirms_.add(join, *subscription.route, subscription.id));
-    translated.settle.set_confirm_may_wait(settle.confirm_may_wait());
   }
   const std::uint64_t max_waiting = max_waiting_acks(subscription, translated.settle);
   routes_.send(*subscription.route, std::move(translated.settle), max_waiting);

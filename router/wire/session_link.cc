@@ -179,7 +179,7 @@ void SessionLink::settle(std::uint64_t consumer, NumberRange tags, v1::Outcome o
   if (!reason.empty()) added.set_reason(std::string(reason));
 }
 
-void SessionLink::flush_settlements(std::function<void()> done, bool may_wait) {
+void SessionLink::flush_settlements(std::function<void()> done) {
   if (settlements_.empty()) {
     if (done) done();
     return;
@@ -190,7 +190,6 @@ void SessionLink::flush_settlements(std::function<void()> done, bool may_wait) {
     settle.set_consumer(consumer);
     if (shared != nullptr) {
       settle.set_confirm_id(++last_request_);
-      settle.set_confirm_may_wait(may_wait);
       confirmations_.emplace(last_request_, shared);
     }
     core_.settle(*session_, settle);

@@ -98,8 +98,7 @@ class SessionLink {
   /// Session::set_closed_in_order().
   void return_unsettled(std::span<const DeliveryTags::Run> runs, bool in_order);
   /// Sends the pending settlements. `done`, if set, runs once they are durable or have failed.
-  /// For `may_wait`, see Settle.confirm_may_wait.
-  void flush_settlements(std::function<void()> done, bool may_wait = false);
+  void flush_settlements(std::function<void()> done);
   void flush_settlements() {
     if (!settlements_.empty()) flush_settlements(nullptr);
   }

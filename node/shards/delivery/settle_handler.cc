@@ -42,10 +42,7 @@ void update_pins(StreamCursor& cursor, const std::vector<Unacked::Run>& runs, v1
 }  // namespace
 
 SettleHandler::Work::Work(PeerId peer_id, const v1::PeerSettle& settle)
-    : peer(peer_id),
-      consumer(settle.consumer()),
-      confirm_id(settle.confirm_id()),
-      confirm_may_wait(settle.confirm_may_wait()) {
+    : peer(peer_id), consumer(settle.consumer()), confirm_id(settle.confirm_id()) {
   if (settle.has_crash()) crash = std::make_unique<v1::Crash>(settle.crash());
   tags.reserve(static_cast<std::size_t>(settle.settled_size()));
   for (const v1::SettledTags& part : settle.settled()) {
@@ -277,7 +274,7 @@ void SettleHandler::reply(const Work& work) {
   if (work.shard == nullptr || work.confirm_id == 0) {
     return output_.consumer_event(work.peer, std::move(answer.event));
   }
-  work.shard->settler.reply_after_removals(std::move(answer), work.sync, work.confirm_may_wait);
+  work.shard->settler.reply_after_removals(std::move(answer), work.sync);
 }
 
 }  // namespace segue::node

@@ -42,7 +42,6 @@ class SettleHandler {
     PeerId peer;
     std::uint64_t consumer;
     std::uint64_t confirm_id;
-    bool confirm_may_wait;
     std::vector<Tags> tags;
     /// The highest delivery tag that the consumer had been sent when the request arrived. The
     /// request cannot settle higher tags.

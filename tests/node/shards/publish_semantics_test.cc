@@ -87,44 +87,6 @@ TEST_F(PublishSemantics, S02_AnAckWaitsBrieflyToShareTheWriteOfAPublish) {
   EXPECT_EQ(disk.log().size(), records + 3);
 }
 
-TEST_F(PublishSemantics, S02_AConfirmedAckThatMayWaitIsSyncedLaterUnlessAnotherCannotWait) {
-  options.ack_delay = std::chrono::milliseconds(10);
-  open();
-  declare(1);
-  subscribe(1, 1);
-  publish({"a", "b", "c", "d"}, {1});
-  run_until_idle();
-  const auto ack_that_may_wait = [&](std::uint64_t tag) {
-    v1::PeerSettle message;
-    message.set_consumer(1);
-    message.set_confirm_id(tag);
-    message.set_confirm_may_wait(true);
-    v1::SettledTags& tags = *message.add_settled();
-    tags.mutable_tags()->set_first(tag);
-    tags.mutable_tags()->set_last(tag);
-    tags.set_outcome(v1::OUTCOME_ACK);
-    center->on_settle(kRouter, message);
-    run_until_idle();
-    EXPECT_EQ(settle_ok(tag), nullptr);
-  };
-  ack_that_may_wait(1);
-  publish({"e"}, {1});
-  run_until_idle();
-  EXPECT_NE(settle_ok(1), nullptr);
-
-  ack_that_may_wait(2);
-  clock.advance(options.ack_delay);
-  run_until_idle();
-  EXPECT_NE(settle_ok(2), nullptr);
-  EXPECT_TRUE(disk.last_record_syncs);
-
-  ack_that_may_wait(3);
-  settle(1, 4, 4, v1::OUTCOME_ACK, /*confirm_id=*/4);
-  run_until_idle();
-  EXPECT_NE(settle_ok(3), nullptr);
-  EXPECT_NE(settle_ok(4), nullptr);
-}
-
 TEST_F(PublishSemantics, S02_AnAckDoesNotFollowAWriteThatHasAlreadyStarted) {
   options.ack_delay = std::chrono::milliseconds(10);
   open();

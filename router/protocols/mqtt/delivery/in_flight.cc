@@ -170,8 +170,7 @@ void InFlight::flush_settlements() {
         }
         forget_complete_before(newest);
         record_.save_later();
-      },
-      /*may_wait=*/true);
+      });
 }
 
 // The queue delivers and logs in order. An earlier message that has not returned by now was

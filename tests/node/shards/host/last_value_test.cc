@@ -168,6 +168,13 @@ TEST_F(LastValues, AReplacementNeedsNoWriteOfItsOwn) {
   run_until_idle();
   EXPECT_EQ(disk.log().size(), records + 2);
   EXPECT_TRUE(disk.last_record_syncs);
+
+  v1::VhostDefinition vhost;
+  vhost.set_name(definitions.back().vhost());
+  vhost.set_max_bytes(1000);
+  center->update_vhost(vhost);
+  put_values(*this, {"a=3"});
+  EXPECT_EQ(disk.log().size(), records + 4) << "the old value would count against the quota";
 }
 
 TEST_F(LastValues, AResentPublishDoesNotReplaceANewerValue) {
