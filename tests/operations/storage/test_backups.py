@@ -41,6 +41,7 @@ def test_an_incomplete_or_mixed_backup_is_refused(make_cluster, replicas, is_onl
     if is_online:
         for backup in backups:
             back_up_online(cluster, backup)
+    cluster.stop("n2")  # a kill could come before its first write of catalog.db, which lists the nodes
     stop(cluster)
     if not is_online:
         for backup in backups:
