@@ -61,8 +61,11 @@ def conversions(site, payload):
     old = site.get("first")
     site.channel.publish("q", old.body, encoded=old.encoded_properties)
     new = site.receive()
+    fields = typed(new.properties.fields)
+    if isinstance(old.properties.headers and old.properties.headers.get("x-correlation-id"), bytes):
+        fields.pop("correlation_id", None)  # only Segue also restores a binary id from this header
     return (old.encoded_properties, old.body, new.header,
-            typed(new.annotations), typed(new.properties.fields), typed(new.application_properties), new.bodies)
+            typed(new.annotations), fields, typed(new.application_properties), new.bodies)
 
 
 def test_random_messages_convert_alike(site, tmp_path):

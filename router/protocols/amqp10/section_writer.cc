@@ -74,8 +74,7 @@ SectionWriter::SectionWriter(const v1::MessageHeader& header, const Sections& or
     const auto found = implied.headers().find(name);
     if (found != implied.headers().end() && are_equal(value, found->second)) continue;
     // These headers become fields of the properties section.
-    if (name == "x-correlation-id" && current_.correlation_id().empty() &&
-        binary_correlation_id(current_, implied) != nullptr)
+    if (name == "x-correlation-id" && current_.has_mqtt() && current_.correlation_id().empty())
       continue;
     if (name == "x-reply-to-topic" && current_.mqtt().has_response_topic()) continue;
     if (name == "x-death" && !header.republished()) deaths_ = &value.array_value();

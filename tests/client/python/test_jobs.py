@@ -241,7 +241,9 @@ def test_a_reply_keeps_a_binary_correlation_id(start, cluster, connection):
     client("receive")
     client.do("reply y", "wait")
     (receiver := session.receiver(f"/queues/{replies}")).flow(1)
-    assert receiver.receive().properties.correlation_id == binary
+    reply = receiver.receive()
+    assert reply.properties.correlation_id == binary
+    assert "x-correlation-id" in reply.annotations  # where RabbitMQ puts that header
 
 
 def test_the_recipe_changes_a_password_without_a_failed_request(start, tmp_path, monkeypatch):
