@@ -55,17 +55,18 @@ def random_message(rng):
     return message(Raw(body), header, some(annotations | {"x-basic-type": "t"}), some(simple), **some(fields))
 
 
-def conversions(site, payload):
+def conversions(site, payload, adds_binary_id=False):
     """Returns what AMQP 0-9-1 receives for a message, and what AMQP 1.0 receives when that is published again."""
     site.send(payload, "/queues/first")
     old = site.get("first")
     site.channel.publish("q", old.body, encoded=old.encoded_properties)
     new = site.receive()
-    fields = typed(new.properties.fields)
-    if isinstance(old.properties.headers and old.properties.headers.get("x-correlation-id"), bytes):
-        fields.pop("correlation_id", None)  # only Segue also restores a binary id from this header
+    fields = dict(new.properties.fields)
+    binary_id = (old.properties.headers or {}).get("x-correlation-id")
+    if adds_binary_id and isinstance(binary_id, bytes):  # a documented difference from RabbitMQ
+        assert fields.pop("correlation_id") == binary_id
     return (old.encoded_properties, old.body, new.header,
-            typed(new.annotations), fields, typed(new.application_properties), new.bodies)
+            typed(new.annotations), typed(fields), typed(new.application_properties), new.bodies)
 
 
 def test_random_messages_convert_alike(site, tmp_path):
@@ -79,4 +80,4 @@ def test_random_messages_convert_alike(site, tmp_path):
                 each.channel.declare("first")
             for _ in range(MESSAGES):
                 payload = random_message(rng)
-                assert conversions(segue, payload) == conversions(site, payload)
+                assert conversions(segue, payload, adds_binary_id=True) == conversions(site, payload)
