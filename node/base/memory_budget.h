@@ -38,16 +38,6 @@ class MemoryBudget {
   /// add() and remove() account for memory other than message buffers, such as deduplication ids.
   void add(std::uint64_t bytes) { account_.add(bytes); }
   void remove(std::uint64_t bytes) { account_.remove(bytes); }
-  /// Do the same for the messages that MessageGroups tracks.
-  void add_grouped(std::uint64_t bytes) {
-    group_bytes_ += bytes;
-    add(bytes);
-  }
-  void remove_grouped(std::uint64_t bytes) {
-    group_bytes_ -= bytes;
-    remove(bytes);
-  }
-  bool groups_are_full() const { return group_bytes_ >= shares_.group_bytes(); }
 
   /// Derives the size of the metadata from the memory in use by the whole process.
   void set_process_bytes(std::uint64_t bytes);
@@ -75,7 +65,6 @@ class MemoryBudget {
  private:
   MemoryShares shares_;
   MemoryAccount account_;
-  std::uint64_t group_bytes_ = 0;
   bool metadata_nearly_high_ = false;
 };
 

@@ -429,8 +429,9 @@ LaneMessages::Next LaneMessages::next_unkeyed(std::uint32_t max_count) {
   const std::optional<NumberRange> range = first_unkeyed();
   if (!range) return {};
   const std::optional<MessageRun> run = window_.find_in_memory(*range);
-  if (!run) return {Wait::kDisk, {}};
-  return {Wait::kNothing, run->part(0, std::min(run->count, max_count))};
+  if (run) return {Wait::kNothing, run->part(0, std::min(run->count, max_count))};
+  sets_.edit().wanted = Sequence{0};
+  return {Wait::kDisk, {}};
 }
 
 bool LaneMessages::is_in_backoff(Sequence sequence) const {
@@ -893,8 +894,12 @@ std::vector<NumberRange> LaneMessages::find_waiting(NumberRange range,
 
 std::optional<LaneMessages::LoadPlan> LaneMessages::plan_load(std::uint64_t window) const {
   if (window_.loading()) return std::nullopt;
-  if (const auto first = first_unkeyed(); first && !window_.find_in_memory(*first))
-    return plan_requeued_load(sets_->unkeyed, *first);
+  if (const auto first = first_unkeyed(); first && !window_.find_in_memory(*first)) {
+    // A full lookahead leaves the unkeyed messages alone, so they must not displace `wanted`.
+    const std::uint64_t wanted = sets_->wanted.value;
+    if (!sets_->requeued.contains(wanted) || window_.find_in_memory({wanted, wanted}))
+      return plan_requeued_load(sets_->unkeyed, *first);
+  }
   if (!sets_->requeued.empty()) {
     NumberRange first = sets_->requeued.front();
     if (by_sequence_) {

@@ -226,7 +226,12 @@ class LaneMessages {
   /// may have ended since.
   Next next_unkeyed(std::uint32_t max_count);
   void add_unkeyed(NumberRange range) { sets_.edit().unkeyed.add(range); }
-  void end_unkeyed(NumberRange range) { sets_.edit().unkeyed.remove(range); }
+  /// Returns true if any of the messages was unkeyed.
+  bool end_unkeyed(NumberRange range) {
+    return !sets_->unkeyed.empty() && sets_.edit().unkeyed.remove(range) > 0;
+  }
+  /// Returns the first range of unkeyed messages before the cursor.
+  std::optional<NumberRange> first_unkeyed() const;
   bool is_in_backoff(Sequence sequence) const;
   const RetrySchedule& backoffs() const { return sets_->backoff; }
   const RangeSet& requeued() const { return sets_->requeued; }
@@ -380,8 +385,6 @@ class LaneMessages {
   void remove_passed(NumberRange range);
   /// Returns the first range of ready messages in delivery order, including messages on disk.
   std::optional<NumberRange> find_head(const storage::MessageStore& disk);
-  /// Returns the first range of unkeyed messages before the cursor.
-  std::optional<NumberRange> first_unkeyed() const;
   Next next_requeued(NumberRange range, std::uint32_t max_count, std::int64_t now_ms) const;
   Next next_undelivered(std::uint32_t max_count, std::int64_t now_ms);
   /// Shortens `run` to the messages that the watermark and their expiry treat alike.

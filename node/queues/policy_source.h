@@ -1,5 +1,7 @@
 #pragma once
 
+#include <string_view>
+
 #include "common/base/ids.h"
 #include "segue/v1/shared.pb.h"
 
@@ -22,6 +24,8 @@ class PolicySource {
   /// Writes the queue's effective settings into `to`. Also records which policy or queue argument
   /// supplied each setting.
   virtual void describe(QueueId queue, v1::QueueDescription& to) const = 0;
+  /// Returns the virtual host of any queue of the cluster, or "" if the queue is unknown.
+  virtual std::string_view vhost_of(QueueId /*queue*/) const { return {}; }
 };
 
 }  // namespace segue::node

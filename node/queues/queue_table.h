@@ -13,6 +13,7 @@
 
 #include "common/base/ids.h"
 #include "node/queues/consumer/kept_keys.h"
+#include "node/queues/consumer/lookahead_pool.h"
 #include "node/queues/lane_timers.h"
 #include "node/queues/node_activity.h"
 #include "node/queues/queue.h"
@@ -124,6 +125,7 @@ class QueueTable {
   const NodeActivity& activity() const { return activity_; }
   Tracer& tracer() { return tracer_; }
   KeptKeys& kept_keys() { return kept_keys_; }
+  LookaheadPool& lookahead() { return lookahead_; }
   /// Returns the budget of the queue that Delivery is serving, or else of newly arrived gets.
   ScanBudget& scans() { return scans_; }
   /// Returns the retry backoffs of destroyed sub-queues, which the caller must free in steps.
@@ -173,6 +175,7 @@ class QueueTable {
   NodeActivity activity_;
   Tracer tracer_;
   KeptKeys kept_keys_;
+  LookaheadPool lookahead_;
   ScanBudget scans_;
   std::vector<RetrySchedule> discarded_backoffs_;
   /// Message totals of the queues whose virtual host is not known yet, as during recovery.

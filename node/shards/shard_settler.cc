@@ -87,7 +87,10 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
   }
   // A message group stays with one consumer while it has unacknowledged messages. If this removal
   // frees a group, schedule delivery so that another consumer can take it.
-  if (lane.groups && lane.groups->on_removed(sequences)) context_.queues.wake(lane);
+  if (lane.groups) {
+    const bool was_unkeyed = lane.messages.end_unkeyed(sequences);
+    if (lane.groups->on_removed(sequences) || was_unkeyed) context_.queues.wake(lane);
+  }
   NodeActivity& activity = context_.queues.activity();
   Tracer& tracer = context_.queues.tracer();
   const LoopTime& clock = context_.clock;

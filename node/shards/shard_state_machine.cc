@@ -412,9 +412,9 @@ void ShardStateMachine::define_groups(Lane& lane) {
   if (!kind.has_groups()) return lane.groups.reset();
   if (!lane.groups) {
     lane.groups = std::make_unique<MessageGroups>(
-        context_.memory, context_.queues.kept_keys(), lane.parent->messages.id(),
-        is_fair_lane(lane.messages.id()) ? MessageGroups::kMinFairWindow
-                                         : MessageGroups::kMinWindow);
+        lane.messages.id(), lane.messages.totals().vhost, context_.queues.lookahead(),
+        context_.memory, context_.queues.kept_keys(),
+        [&lane](NumberRange sequences) { lane.messages.add_unkeyed(sequences); });
     for (const auto& [first, last] : lane.messages.requeued().ranges())
       lane.groups->on_requeued({first, last});
     lane.messages.forget_keys();

@@ -15,7 +15,45 @@ constexpr std::uint64_t kBytesPerTrackedMessage = 160;
 }  // namespace
 
 MessageGroups::~MessageGroups() {
-  memory_.remove_grouped(tracked_.size() * kBytesPerTrackedMessage);
+  account_.remove(bytes());
+}
+
+std::uint64_t MessageGroups::bytes() const {
+  return tracked_.size() * kBytesPerTrackedMessage;
+}
+
+void MessageGroups::give_back(std::uint64_t excess, std::size_t& budget) {
+  std::uint64_t count = std::min<std::uint64_t>(excess / kBytesPerTrackedMessage,
+                                                waiting_ - std::min(waiting_, min_window_));
+  if (count == 0 || budget == 0) return;
+  auto at = tracked_.lower_bound(horizon_);
+  for (; count > 0 && budget > 0; --budget) {
+    SEGUE_CHECK(at != tracked_.begin());  // every waiting message is before the horizon
+    if ((--at)->second.state != State::kUnacked) --count;
+  }
+  const NumberRange forgotten{at->first, horizon_ - 1};
+  horizon_ = forgotten.first;
+  forget_beyond_horizon(forgotten);
+}
+
+void MessageGroups::forget_beyond_horizon(NumberRange sequences) {
+  if (sequences.last < horizon_) return;
+  sequences.first = std::max(sequences.first, horizon_);
+  auto at = tracked_.lower_bound(sequences.first);
+  while (at != tracked_.end() && at->first <= sequences.last) {
+    if (at->second.state == State::kUnacked) {
+      ++at;
+      continue;
+    }
+    add_unkeyed_({at->first, at->first});
+    at = erase(at);
+  }
+  // `ungrouped_` also receives the forgotten messages whose backoff ends.
+  for (NumberRange range; ungrouped_.find_from(horizon_, &range);) {
+    range.first = std::max(range.first, horizon_);
+    add_unkeyed_(range);
+    ungrouped_.remove(range);
+  }
 }
 
 void MessageGroups::set_strict(bool is_strict) {
@@ -46,7 +84,7 @@ MessageGroups::Group& MessageGroups::group_of(Key key) {
 
 void MessageGroups::add(std::uint64_t sequence, Group& group, State state) {
   enter(tracked_.emplace_hint(tracked_.end(), sequence, Tracked{&group, state}), state);
-  memory_.add_grouped(kBytesPerTrackedMessage);
+  account_.add(kBytesPerTrackedMessage);
 }
 
 void MessageGroups::enter(TrackedMap::iterator at, State state) {
@@ -124,14 +162,19 @@ bool MessageGroups::on_removed(NumberRange sequences) {
   bool changed = !ungrouped_.empty() && ungrouped_.remove(sequences) > 0;
   auto at = tracked_.lower_bound(sequences.first);
   while (at != tracked_.end() && at->first <= sequences.last) {
-    Group& group = *at->second.group;
-    leave(at);
-    at = tracked_.erase(at);
-    memory_.remove_grouped(kBytesPerTrackedMessage);
-    list(group);
+    at = erase(at);
     changed = true;
   }
   return changed;
+}
+
+MessageGroups::TrackedMap::iterator MessageGroups::erase(TrackedMap::iterator at) {
+  Group& group = *at->second.group;
+  leave(at);
+  at = tracked_.erase(at);
+  account_.remove(kBytesPerTrackedMessage);
+  list(group);
+  return at;
 }
 
 void MessageGroups::on_backoff(NumberRange sequences) {
@@ -141,9 +184,11 @@ void MessageGroups::on_backoff(NumberRange sequences) {
     enter(at, State::kInBackoff);
     list(*at->second.group);
   }
+  forget_beyond_horizon(sequences);
 }
 
 void MessageGroups::learn(Key key, Sequence sequence, bool is_in_backoff) {
+  horizon_ = std::max(horizon_, sequence.value + 1);
   if (tracked_.contains(sequence.value)) return;
   const NumberRange one{sequence.value, sequence.value};
   if (key == kNoGroup) {
@@ -167,6 +212,7 @@ void MessageGroups::on_requeued(NumberRange sequences) {
     list(*at->second.group);
   }
   if (next <= sequences.last) ungrouped_.add({next, sequences.last});
+  forget_beyond_horizon(sequences);
 }
 
 void MessageGroups::on_kept_changed(Key key) {

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -18,6 +20,7 @@
 #include "node/base/memory_budget.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/consumer/kept_keys.h"
+#include "node/queues/consumer/lookahead_pool.h"
 #include "segue/v1/delivery_state.pb.h"
 
 namespace segue::node {
@@ -31,7 +34,11 @@ class Consumer;
 /// Delivery skips a message whose group is busy, so that other groups can proceed. Skipped and
 /// requeued messages are called "deferred". A group is blocked while one of its messages is in
 /// retry backoff, and with strict order also while it has an owner. Only these messages and the
-/// unacknowledged ones are tracked. Reactor thread only.
+/// unacknowledged ones are tracked.
+///
+/// To give memory back, it forgets all waiting messages from a sequence number on, the "horizon".
+/// Their keys are read again, in order, when there is room. No message beyond the horizon is
+/// delivered until then, so none can overtake a forgotten one. Reactor thread only.
 class MessageGroups {
  public:
   /// The result of KeySource::hash(), which is 0 for no group. Groups whose hashes collide act as
@@ -41,15 +48,23 @@ class MessageGroups {
   /// Bounds how far delivery looks past busy groups, in waiting messages. A handover carries all of
   /// them in one message.
   static constexpr std::size_t kMaxWindow = 250'000;
-  /// The window while the node's memory for groups is used up. A fair lane has only a few of the
+  /// The window while the LookaheadPool has no room for the lane. A fair lane has only a few of the
   /// queue's groups, and gets the second value.
   static constexpr std::size_t kMinWindow = 10'000;
   static constexpr std::size_t kMinFairWindow = 1000;
 
-  /// This object's memory use counts against the budget `memory`. The references must outlive
-  /// this object. `queue` is the id of the lane's queue.
-  MessageGroups(MemoryBudget& memory, const KeptKeys& kept, QueueId queue, std::size_t min_window)
-      : memory_(memory), kept_(kept), queue_(queue), min_window_(min_window) {}
+  /// Passes forgotten messages to LaneMessages::add_unkeyed().
+  using AddUnkeyed = std::function<void(NumberRange)>;
+
+  /// This object's memory use counts against `pool` and `memory`. The references must outlive this
+  /// object.
+  MessageGroups(QueueId lane, std::string_view vhost, LookaheadPool& pool, MemoryBudget& memory,
+                const KeptKeys& kept, AddUnkeyed add_unkeyed)
+      : add_unkeyed_(std::move(add_unkeyed)),
+        account_(pool, memory, vhost, lane, *this),
+        kept_(kept),
+        queue_(queue_of_lane(lane)),
+        min_window_(is_fair_lane(lane) ? kMinFairWindow : kMinWindow) {}
   ~MessageGroups();
   MessageGroups(const MessageGroups&) = delete;
   MessageGroups& operator=(const MessageGroups&) = delete;
@@ -71,8 +86,15 @@ class MessageGroups {
   /// Returns true if the hard limit on waiting messages is reached. Delivery then looks no further
   /// into the queue, so the messages of other groups wait too.
   bool is_full() const {
-    return waiting_ >= min_window_ && (waiting_ >= kMaxWindow || memory_.groups_are_full());
+    return waiting_ >= min_window_ && (waiting_ >= kMaxWindow || account_.is_full());
   }
+  /// Returns true if the reason for is_full() is the virtual host's share of the LookaheadPool.
+  bool is_limited_by_share() const { return waiting_ < kMaxWindow && account_.is_at_share(); }
+  /// Returns the memory that this object holds in the LookaheadPool.
+  std::uint64_t bytes() const;
+  /// Forgets the newest waiting messages, to free up to `excess` bytes. Keeps the minimum window.
+  /// Each message that it visits uses one unit of `budget`.
+  void give_back(std::uint64_t excess, std::size_t& budget);
   /// Returns true if so many messages wait for their groups that no more should be read for now.
   /// widen() allows more, unless is_full() is true.
   bool has_enough() const {
@@ -89,6 +111,12 @@ class MessageGroups {
   bool on_removed(NumberRange sequences);
   /// Records that these messages have begun a retry backoff.
   void on_backoff(NumberRange sequences);
+  /// Returns true if there are unkeyed messages to learn() before any delivery. Those beyond the
+  /// horizon wait while is_full() is true. Takes the result of LaneMessages::first_unkeyed().
+  bool must_learn(const std::optional<NumberRange>& unkeyed) {
+    if (!unkeyed) horizon_ = kNoHorizon;
+    return unkeyed && (unkeyed->first < horizon_ || !is_full());
+  }
   /// Tracks a message from LaneMessages::next_unkeyed(), unless it is tracked already.
   void learn(Key key, Sequence sequence, bool is_in_backoff);
   /// Records that these messages are ready again, so that first_for() can return them for
@@ -140,6 +168,7 @@ class MessageGroups {
  private:
   /// With strict order, most messages that are read ahead must be deferred, which is slow.
   static constexpr std::size_t kStrictWindow = 256;
+  static constexpr std::uint64_t kNoHorizon = UINT64_MAX;
 
   struct Group {
     Key key = kNoGroup;
@@ -168,14 +197,20 @@ class MessageGroups {
   /// These two update the counts for a message's state. The caller must then list() its group.
   void enter(TrackedMap::iterator at, State state);
   void leave(TrackedMap::iterator at);
+  /// Stops tracking a message, and returns the next one.
+  TrackedMap::iterator erase(TrackedMap::iterator at);
+  /// Makes the waiting messages in `sequences` unkeyed, if they are at or after the horizon.
+  void forget_beyond_horizon(NumberRange sequences);
   /// Updates `ready_` after the group's owner or waiting messages changed. Deletes an empty group.
   void list(Group& group);
   void unlist(Group& group);
 
-  MemoryBudget& memory_;
+  const AddUnkeyed add_unkeyed_;
+  LookaheadPool::Account account_;
   const KeptKeys& kept_;
   const QueueId queue_;
   const std::size_t min_window_;
+  std::uint64_t horizon_ = kNoHorizon;
   std::size_t window_ = 0;  // see has_enough()
   TimePoint widened_at_{};
   std::size_t drained_ = 0;  // the deferred messages that have left since then

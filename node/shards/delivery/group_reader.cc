@@ -73,8 +73,8 @@ GroupReader::Next GroupReader::next(Lane& lane, Consumer& consumer, std::uint32_
   Shard& shard = shards_.of(lane);
   while (!scans_.exhausted()) {
     keys_.clear();
-    if (LaneMessages::Next unkeyed = lane.messages.next_unkeyed(kGroupScanMessages);
-        unkeyed.wait != LaneMessages::Wait::kEmpty) {
+    if (groups.must_learn(lane.messages.first_unkeyed())) {
+      LaneMessages::Next unkeyed = lane.messages.next_unkeyed(kGroupScanMessages);
       if (unkeyed.wait != LaneMessages::Wait::kNothing) return {std::move(unkeyed)};
       learn_keys(lane, std::move(unkeyed.run));
       continue;
