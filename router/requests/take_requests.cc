@@ -26,19 +26,41 @@ Status check_taken_positions(const v1::TakeMessages& request) {
   return {};
 }
 
+bool names_same_reservation(const v1::TakeMessages& one, const v1::TakeMessages& other) {
+  return one.reservation() == other.reservation() && one.lane() == other.lane() &&
+         one.generation() == other.generation();
+}
+
 }  // namespace
 
+void TakeRequests::release(SessionId session) {
+  const auto entry = reservations_.extract(session);
+  if (entry.empty()) return;
+  Reservation& reservation = entry.mapped();
+  reservation.query.mutable_take_messages()->clear_positions();
+  // Wait for the node, because the reservation itself may be waiting for it. Ignore a failure,
+  // after which the reservation expires.
+  nodes_.send(*reservation.route, std::move(reservation.query), {}, {.wait_for_node = true},
+              [](v1::QueueReply&, const SharedBytes&) {});
+}
+
 void TakeRequests::take(const RequestContext& context, const v1::TakeMessages& request) {
-  reservations_.erase(context.session());
   const auto queue = lookup_.usable(context, request.queue());
-  if (!queue) return context.fail(queue.status(), request.queue());
-  if (const Status valid = check_taken_positions(request); !valid)
-    return context.fail(valid, request.queue());
+  const Status valid = queue ? check_taken_positions(request) : queue.status();
   const v1::QueueDefinition* const part =
       lookup_.catalog().state().find_queue(queue_of_lane(QueueId(request.lane())));
+  const bool is_sent =
+      valid && part != nullptr && (part == *queue || part->partition_of() == (*queue)->id());
+  // A node ends only the reservation that a request names. It does so in one step with the request,
+  // so that no consumer gets the messages in between.
+  if (const auto previous = reservations_.find(context.session());
+      is_sent && previous != reservations_.end() &&
+      names_same_reservation(previous->second.query.take_messages(), request))
+    reservations_.erase(previous);
+  release(context.session());
+  if (!valid) return context.fail(valid, request.queue());
   // A partition is deleted only when it is empty, so none of its messages is left to take.
-  if (part == nullptr || (part != *queue && part->partition_of() != (*queue)->id()))
-    return context.done();
+  if (!is_sent) return context.done();
   v1::QueueRequest query;
   query.set_queue_id(part->id());
   *query.mutable_take_messages() = request;
@@ -76,17 +98,15 @@ void TakeRequests::remove_one(const RequestContext& context, const v1::RemoveMes
 
 void TakeRequests::on_tick() {
   for (auto at = reservations_.begin(); at != reservations_.end();) {
-    const Session* const session = sessions_.find(at->first);
-    const bool has_ended = session == nullptr || session->ended();
-    Reservation& reservation = at->second;
-    if (has_ended) reservation.query.mutable_take_messages()->clear_positions();
-    if (has_ended || time_.now >= reservation.sent_at + kReservationTime / 5) {
+    auto& [id, reservation] = *at++;
+    if (const Session* const session = sessions_.find(id); session == nullptr || session->ended()) {
+      release(id);
+    } else if (time_.now >= reservation.sent_at + kReservationTime / 5) {
       reservation.sent_at = time_.now;
       // Ignore a failure. The reservation then expires, and the removal reports what has left.
       nodes_.send(*reservation.route, reservation.query, {}, {},
                   [](v1::QueueReply&, const SharedBytes&) {});
     }
-    at = has_ended ? reservations_.erase(at) : std::next(at);
   }
 }
 

@@ -31,6 +31,9 @@ class TakeRequests {
     TimePoint sent_at;
   };
 
+  /// Ends the session's reservation, and has its node release the messages.
+  void release(SessionId session);
+
   const QueueLookup& lookup_;
   NodeRequests& nodes_;
   ShardRoutes& routes_;
