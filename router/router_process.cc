@@ -430,6 +430,7 @@ void RouterProcessImpl::stop(int signal) {
   // A refused TCP connection makes every client retry, which an error in the handshake does not.
   tcp_.stop_listening();
   router_.begin_drain();
+  management_.begin_drain();
   state_ = State::kDraining;
   state_deadline_ = clock_.now() + config_.timeouts.shutdown;
 }

@@ -71,7 +71,7 @@ class ExportCommand final : public SessionCommand {
                   kExitUsage);
     }
     ConnectionSession session(console, connection);
-    const Result<v1::QueueDescription> queue = check_source(console, session);
+    const Result<v1::QueueDescription> queue = check_source(session);
     if (!queue && console.stop_requested()) return kExitInterrupted;
     if (!queue) return failed(console, session.error_of(queue.status()));
     if (!console.write_bytes(
@@ -100,13 +100,13 @@ class ExportCommand final : public SessionCommand {
   }
 
   /// Finds the reasons for a refusal before any output is written, so that the file stays empty.
-  Result<v1::QueueDescription> check_source(Console& console, MessageSession& session) const {
+  Result<v1::QueueDescription> check_source(MessageSession& session) const {
     SEGUE_ASSIGN_OR_RETURN(queue, session.describe(queue_));
     if (!queue.available()) return Status(Code::kShardUnavailable, "its node does not answer");
     if (remove_ && queue.has_stream())
       return Status(Code::kPreconditionFailed, "it is a stream, which keeps its messages");
     SEGUE_RETURN_IF_ERROR(QueueScan(session, {.queue = queue_, .page_bytes = 1}).next(1).status());
-    if (remove_ && !force_) SEGUE_RETURN_IF_ERROR(check_reach(console, session, queue_, filter_));
+    if (remove_ && !force_) SEGUE_RETURN_IF_ERROR(check_reach(session, queue_, filter_));
     return queue;
   }
 

@@ -85,8 +85,7 @@ class PurgeCommand final : public SessionCommand {
       return failed(console, {client::ErrorCode::kNotImplemented, name_,
                               "it is a stream, which keeps its messages"});
     }
-    if (const Status meant = force_ ? Status() : check_reach(console, session, name_, filter_);
-        !meant) {
+    if (const Status meant = force_ ? Status() : check_reach(session, name_, filter_); !meant) {
       if (console.stop_requested()) return kExitInterrupted;
       return failed(console, session.error_of(meant));
     }

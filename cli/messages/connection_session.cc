@@ -69,6 +69,15 @@ Result<v1::Reply> ConnectionSession::request(const v1::Request& request, std::st
   return status_of_error(last_error_);
 }
 
+bool ConnectionSession::must_pause() {
+  // Looking for an interrupt takes a system call, which costs more than most filters do.
+  const auto now = std::chrono::steady_clock::now();
+  if (now < next_interrupt_check_) return false;
+  if (console_.stop_requested()) return true;
+  next_interrupt_check_ = now + std::chrono::milliseconds(1);
+  return false;
+}
+
 client::Error ConnectionSession::error_of(const Status& status) const {
   if (status == status_of_error(last_error_)) return last_error_;
   return {static_cast<client::ErrorCode>(status.code()), {}, status.message()};

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <mutex>
@@ -29,6 +30,8 @@ class ConnectionSession final : public MessageSession {
   Result<v1::Reply> request(const v1::Request& request, std::string& bodies) override;
   /// Stops waiting for the confirms a few seconds after Ctrl-C, or after a minute without progress.
   std::vector<Status> publish(const std::vector<StoredMessage>& messages) override;
+  /// Returns true after Ctrl-C.
+  bool must_pause() override;
   /// Converts an error of this session for report().
   client::Error error_of(const Status& status) const;
 
@@ -38,6 +41,7 @@ class ConnectionSession final : public MessageSession {
   Console& console_;
   client::Connection& connection_;
   client::Error last_error_;
+  std::chrono::steady_clock::time_point next_interrupt_check_;
   std::mutex mutex_;  // guards `settled_`, which the connection's thread fills
   std::condition_variable has_settled_;
   std::vector<std::pair<client::SeqRange, Status>> settled_;

@@ -31,11 +31,9 @@ void note_skipped(Console& console, std::uint64_t held, const Unmatchable& unmat
                 "visible; filter by a header instead");
 }
 
-Status check_reach(Console& console, MessageSession& session, const std::string& queue,
-                   const MessageFilter& filter) {
+Status check_reach(MessageSession& session, const std::string& queue, const MessageFilter& filter) {
   std::optional<ScanCursor> cursor;
-  SEGUE_ASSIGN_OR_RETURN(reach, reach_of_negation(session, queue, filter, cursor,
-                                                  [&] { return console.stop_requested(); }));
+  SEGUE_ASSIGN_OR_RETURN(reach, reach_of_negation(session, queue, filter, cursor));
   if (reach == FilterReach::kSome) return {};
   if (reach == FilterReach::kUndecided) return {Code::kPreconditionFailed, "interrupted"};
   return {Code::kPreconditionFailed,

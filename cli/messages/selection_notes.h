@@ -17,8 +17,7 @@ void note_written(Console& console, const QueueWriter::Counts& counts, std::stri
 /// applied to.
 void note_skipped(Console& console, std::uint64_t held, const Unmatchable& unmatchable);
 /// Refuses a removal whose negated filter matches every message. Also fails after an interrupt.
-Status check_reach(Console& console, MessageSession& session, const std::string& queue,
-                   const MessageFilter& filter);
+Status check_reach(MessageSession& session, const std::string& queue, const MessageFilter& filter);
 inline constexpr const char* kForceHelp = "continue if a negated filter matches every message";
 /// Updates the progress line. `done` is a word such as "moved".
 void show_scan_progress(Console& console, std::uint64_t count, std::string_view done,

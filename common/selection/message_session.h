@@ -29,6 +29,9 @@ class MessageSession {
   /// Publishes the messages in order. Returns for each OK once it is confirmed, NO_ROUTE if it has
   /// matched no queue, or another error.
   virtual std::vector<Status> publish(const std::vector<StoredMessage>& messages) = 0;
+  /// Returns true if a scan should hand control back to its caller, because its time is up or
+  /// nobody waits for it any more. Scans ask after each message, so it must be cheap.
+  virtual bool must_pause() = 0;
 
   Result<v1::Reply> call(const v1::Request& request);
   Result<v1::QueueDescription> describe(const std::string& queue);

@@ -19,13 +19,14 @@ Result<Matches> QueueScan::next(std::uint64_t max_count) {
     ++unmatchable_.without_key;
     return std::nullopt;
   };
-  for (; !unread_.empty() && matches.messages.size() < std::min(max_count, kMaxTakenMessages);
-       unread_.pop_front()) {
+  while (!unread_.empty() && matches.messages.size() < std::min(max_count, kMaxTakenMessages)) {
     FoundMessage& found = unread_.front();
     ++scanned_;
     page_.start.after = found.position;
     if (options_.filter.matches(found.message.header, found.message.body.view(), key))
       matches.messages.push_back(std::move(found));
+    unread_.pop_front();
+    if (session_.must_pause()) break;
   }
   SEGUE_RETURN_IF_ERROR(key_error_);
   return matches;

@@ -72,7 +72,8 @@ class QueueScan {
 
   bool has_more() const { return has_more_ || !unread_.empty(); }
   /// Returns up to `max_count` further matches, and never more than one v1::TakeMessages can take.
-  /// Reads at most one page, so the result may be empty although has_more() is true.
+  /// Reads at most one page, and stops after the current message if the session must_pause(). The
+  /// result may therefore be empty although has_more() is true.
   Result<Matches> next(std::uint64_t max_count);
 
   /// Returns the sequence number at which the scan has ended each lane.

@@ -64,8 +64,7 @@ Result<RemovalPreview> preview_removal(MessageSession& session, const std::strin
 
 Result<FilterReach> reach_of_negation(MessageSession& session, const std::string& queue,
                                       const MessageFilter& filter,
-                                      std::optional<ScanCursor>& cursor,
-                                      const std::function<bool()>& must_pause) {
+                                      std::optional<ScanCursor>& cursor) {
   if (!filter.has_negation()) return FilterReach::kSome;
   QueueScan scan(session, {.queue = queue,
                            .filter = filter,
@@ -73,7 +72,7 @@ Result<FilterReach> reach_of_negation(MessageSession& session, const std::string
   std::uint64_t matched = 0;
   while (scan.has_more()) {
     // Pause only after a match, so that a cursor proves that the queue was not empty.
-    if (matched > 0 && must_pause()) {
+    if (matched > 0 && session.must_pause()) {
       cursor = scan.cursor();
       return FilterReach::kUndecided;
     }

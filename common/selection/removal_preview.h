@@ -3,7 +3,6 @@
 // What a removal would take from a queue. The command, the HTTP API and the console all use this.
 
 #include <cstdint>
-#include <functional>
 #include <string>
 
 #include "common/json/writer/json_output.h"
@@ -40,12 +39,11 @@ enum class FilterReach { kSome, kEverything, kUndecided };
 /// Finds out whether a negated filter matches every message of a queue that is not empty, as it
 /// does after a typing error. Returns kSome for a filter without a negation.
 ///
-/// Reads from `cursor`, if it is set, until a message does not match. If `must_pause` returns true
+/// Reads from `cursor`, if it is set, until a message does not match. If the session must_pause()
 /// first, returns kUndecided and sets `cursor` for the next call.
 Result<FilterReach> reach_of_negation(MessageSession& session, const std::string& queue,
                                       const MessageFilter& filter,
-                                      std::optional<ScanCursor>& cursor,
-                                      const std::function<bool()>& must_pause);
+                                      std::optional<ScanCursor>& cursor);
 
 /// The reason for refusing a removal with FilterReach::kEverything.
 inline constexpr const char* kMatchesEverything =

@@ -42,6 +42,13 @@ std::string absence_reason(const Cause& cause, const Route& route, std::string_v
 
 }  // namespace
 
+bool Call::must_pause() {
+  constexpr std::chrono::seconds kMessageCallTime{3};
+  const auto now = std::chrono::steady_clock::now();
+  if (!deadline) deadline = now + kMessageCallTime;
+  return now >= *deadline || request.abandoned.stop_requested() || shutdown.stop_requested();
+}
+
 std::string Call::operator[](std::string_view parameter) const {
   const auto found = parameters.find(parameter);
   return found == parameters.end() ? "" : found->second;

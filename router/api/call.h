@@ -1,7 +1,10 @@
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <map>
+#include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,6 +17,8 @@
 #include "router/base/url.h"
 
 namespace segue::router::api {
+
+class VhostTotals;
 
 /// One authenticated API request, as its handler sees it. Used on one worker thread.
 struct Call {
@@ -28,6 +33,15 @@ struct Call {
   ApiSession& session;
   /// Covers the raw body, and whatever the handler accumulates.
   RequestBudget::Charge& memory;
+  VhostTotals& vhost_totals;
+  /// Signalled when the router begins to shut down.
+  const std::stop_token shutdown;
+  std::optional<std::chrono::steady_clock::time_point> deadline = {};  // see must_pause()
+
+  /// Returns true if a handler that reads, moves or removes messages must answer with what it has:
+  /// its client has left, the router is stopping, or 3 s have passed since the first call of this
+  /// function. Call it after each message, so that every request makes progress.
+  bool must_pause();
 
   bool has(std::string_view parameter) const { return parameters.contains(parameter); }
   /// Returns a path parameter, or "" if the route has none by that name.

@@ -254,7 +254,12 @@ void ManagementServer::dispatch(const std::shared_ptr<Job>& job) {
   const auto reservation =
       std::make_shared<std::pair<std::shared_ptr<void>, std::shared_ptr<void>>>(job->memory,
                                                                                 in_progress_);
-  workers.post(job->session->user_key(), [job, reservation] {
+  // In a cluster without users, only the virtual host tells teams apart.
+  std::string user = job->session->user_key();
+  if (const auto vhost = job->match.parameters.find("vhost");
+      user.empty() && vhost != job->match.parameters.end())
+    user = vhost->second;
+  workers.post(std::move(user), [this, job, reservation] {
     if (job->request.abandoned.stop_requested()) return;
     http::Response response = run(*job);
     // The handler may have removed messages, so its response must not be refused for its size.
@@ -270,7 +275,8 @@ http::Response ManagementServer::run(const Job& job) {
     return http::error_response(503, "the API is busy with other requests; retry later");
   }
   ApiSession& session = *job.session;
-  Call call{job.request, job.body, job.url, job.match.parameters, session, *job.memory};
+  Call call{job.request, job.body,    job.url,       job.match.parameters,
+            session,     *job.memory, vhost_totals_, shutdown_.get_token()};
   if (call.has("vhost")) {
     const Status entered =
         call["vhost"].empty() ? no_such_object("virtual host", "") : session.enter(call["vhost"]);

@@ -3,6 +3,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -11,6 +12,7 @@
 #include "common/http_server/server.h"
 #include "common/process/logging.h"
 #include "router/api/api_session.h"
+#include "router/api/own_totals.h"
 #include "router/api/request_budget.h"
 #include "router/api/routes.h"
 #include "router/base/worker_pool.h"
@@ -40,6 +42,8 @@ class ManagementServer {
   Result<std::string> listen(const std::string& address, tcp::Transport transport);
   /// Applies the allowed hosts.
   void reload(const ClusterConfig& config);
+  /// Makes the calls that scan messages answer at once, so that they do not delay a shutdown.
+  void begin_drain() { shutdown_.request_stop(); }
   /// Returns true if every complete request that has logged in has sent its response.
   bool idle() const { return in_progress_.use_count() == 1; }
 
@@ -50,7 +54,7 @@ class ManagementServer {
   void log_in(const std::shared_ptr<Job>& job, Credentials credentials);
   void receive_body(const std::shared_ptr<Job>& job, std::shared_ptr<ApiSession> session);
   void dispatch(const std::shared_ptr<Job>& job);
-  static http::Response run(const Job& job);
+  http::Response run(const Job& job);
 
   const RouterConfig& self_;
   const PostToRouter post_;
@@ -64,6 +68,8 @@ class ManagementServer {
   // Each request holds one reference from its dispatch until its response has been sent.
   const std::shared_ptr<bool> in_progress_ = std::make_shared<bool>();
   http::AllowedHosts hosts_;
+  VhostTotals vhost_totals_;
+  std::stop_source shutdown_;
   // Changes and messages can wait long for a node that is down, so each kind of request has its own
   // workers. Each message worker can also hold a few copies of one message outside the budget.
   WorkerPool read_workers_{8};

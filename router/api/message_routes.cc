@@ -1,4 +1,3 @@
-#include <chrono>
 #include <map>
 
 #include "common/json/reader/json_members.h"
@@ -21,18 +20,15 @@ class MessageTaker {
 
   /// Returns nullopt at the end.
   Result<std::optional<Delivery>> next() {
-    if (left_ == 0 || std::chrono::steady_clock::now() > deadline_)
-      return std::optional<Delivery>();
+    if (left_ == 0) return std::optional<Delivery>();
     SEGUE_ASSIGN_OR_RETURN(delivery, call_.session.get(call_["queue"]));
-    left_ = std::min(left_ - 1, delivery ? delivery->remaining : 0);
+    left_ = delivery && !call_.must_pause() ? std::min(left_ - 1, delivery->remaining) : 0;
     return std::move(delivery);
   }
 
  private:
   Call& call_;
   std::uint64_t left_;
-  const std::chrono::steady_clock::time_point deadline_ =
-      std::chrono::steady_clock::now() + kMessageCallTime;
 };
 
 Reply publish_message(Call& call) {

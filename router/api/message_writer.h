@@ -1,6 +1,5 @@
 #pragma once
 
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
@@ -11,8 +10,6 @@
 namespace segue::router::api {
 
 inline constexpr std::uint64_t kMaxMessagesPerCall = 10'000;
-/// A call that reads, moves or removes messages ends early after this time.
-inline constexpr std::chrono::seconds kMessageCallTime{3};
 
 /// Writes messages into a response, within the limits on its size and memory.
 class MessageWriter {

@@ -26,7 +26,8 @@ paths:
         The totals omit nodes that are down. A publish counts once, however many queues it reaches.
         Connections and channels cover all routers. Listeners are those of the answering router.
         A user without the tag `monitoring` or `administrator` gets only the counts of their own virtual hosts and
-        connections, also for nodes and routers. A publish then counts once for each queue.
+        connections, also for nodes and routers. A publish then counts once for each queue. Those counts can be 1 second
+        old for every 2,000 queues, and at most 30 seconds.
       parameters:
         - name: members
           in: query
@@ -790,7 +791,7 @@ paths:
       parameters: &blocked_filter
         - name: cause
           in: query
-          schema: {enum: [shard_unavailable, catalog_unavailable, vhost_quota, memory_alarm, disk_alarm]}
+          schema: {enum: [shard_unavailable, catalog_unavailable, vhost_quota, backlog, memory_alarm, disk_alarm]}
         - name: node
           in: query
           schema: {type: string}
@@ -1906,7 +1907,7 @@ components:
         resource:
           enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down, router_cut_off,
                  shard_unavailable, under_replicated, etcd, slow_node, copy_set_aside, resize_blocked, certificate,
-                 keys_full, catalog_full, etcd_member, memory_wait]
+                 keys_full, catalog_full, etcd_member, memory_wait, queue_stopped]
     Overview:
       type: object
       properties:
@@ -2359,6 +2360,7 @@ components:
         state: {enum: [running, flow, blocked]}
         throttle_reason: {type: string, description: "Why publishes or deliveries are slowed down or blocked. Missing while running."}
         throttle_node: {type: string, description: "The node that throttle_reason is about, if any."}
+        throttle_queue: {type: string, description: "For the reason backlog, the queue that is stopped."}
         protocol: {type: string, description: "As in RabbitMQ, such as AMQP 1-0, MQTT 3-1-1 or Web STOMP 1.2."}
         channels: {type: integer}
         consumers: {type: integer}
@@ -2747,7 +2749,7 @@ components:
               name: {type: string}
               cause:
                 enum: [redelivery_loop, stalled_consumer, no_consumer, prefetch_limit, busy_groups, growing, draining,
-                       paused, keys_full, router_memory]
+                       paused, keys_full, router_memory, stopped]
               text: {type: string, description: "One sentence. The wording may change."}
               messages_ready: {type: integer}
               messages_unacknowledged: {type: integer}
@@ -2756,7 +2758,7 @@ components:
       properties:
         cause:
           enum: [none, unavailable, paused, redelivery_loop, stalled_consumer, no_consumer, resize, rate_limit,
-                 prefetch_limit, busy_groups, growing, draining, keys_full, router_memory]
+                 prefetch_limit, busy_groups, growing, draining, keys_full, router_memory, stopped]
         text: {type: string, description: "One sentence, and more during a resize. The wording may change."}
         busiest_keys:
           type: array

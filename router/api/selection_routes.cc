@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <chrono>
 #include <functional>
 
 #include "common/base/checksum.h"
@@ -29,10 +28,10 @@ constexpr const char* kAfterHeld = "an earlier message with the same key is held
 
 class ApiMessageSession final : public MessageSession {
  public:
-  explicit ApiMessageSession(ApiSession& session) : session_(session) {}
+  explicit ApiMessageSession(Call& call) : call_(call) {}
 
   Result<v1::Reply> request(const v1::Request& request, std::string& bodies) override {
-    return session_.request(request, &bodies);
+    return call_.session.request(request, &bodies);
   }
   std::vector<Status> publish(const std::vector<StoredMessage>& messages) override {
     std::vector<Status> outcomes;
@@ -45,6 +44,7 @@ class ApiMessageSession final : public MessageSession {
     }
     return outcomes;
   }
+  bool must_pause() override { return call_.must_pause(); }
 
  private:
   /// Publishes one batch, starting at `first`. It is small enough for a session's initial credit.
@@ -61,13 +61,13 @@ class ApiMessageSession final : public MessageSession {
     std::vector<const Message*> pointers;
     pointers.reserve(batch.size());
     for (const Message& message : batch) pointers.push_back(&message);
-    Result<std::vector<Status>> outcomes = session_.publish(pointers);
+    Result<std::vector<Status>> outcomes = call_.session.publish(pointers);
     if (outcomes) return std::move(*outcomes);
     // The session has ended before the confirms arrived.
     return {batch.size(), Status(Code::kTimeout, outcomes.status().message())};
   }
 
-  ApiSession& session_;
+  Call& call_;
 };
 
 /// Identifies the message even if a resize has given its position to another one.
@@ -98,17 +98,15 @@ Reply browse_messages(Call& call) {
   filter.require("last-reason", call.query("reason"));
   filter.require("error", call.query("error"));
   filter.require("text", call.query("search"));
-  ApiMessageSession session(call.session);
+  ApiMessageSession session(call);
   QueueScan scan(session, {.queue = call["queue"],
                            .filter = std::move(filter),
                            .start = {.after = after},
                            .includes_new = true,
                            .page_bytes = kShownPageBytes});
-  const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
   MessageWriter rows(call, {false, truncate});
   rows.json.begin_object().key("items").begin_array();
-  while (scan.has_more() && left > 0 && !rows.full() &&
-         std::chrono::steady_clock::now() < deadline) {
+  while (scan.has_more() && left > 0 && !rows.full()) {
     SEGUE_ASSIGN_OR_RETURN(matches, scan.next(left));
     left -= matches.messages.size();
     for (const FoundMessage& found : matches.messages) {
@@ -118,6 +116,7 @@ Reply browse_messages(Call& call) {
       write_state(rows.json, found);
       rows.json.end_object();
     }
+    if (session.must_pause()) break;
   }
   rows.json.end_array().field("next", std::to_string(scan.cursor().after));
   return ok(rows.json.field("more", scan.has_more()).end_object());
@@ -201,10 +200,10 @@ Result<bool> act_on_matches(MessageSession& session, const Call& call, Selection
   QueueScan scan(session, {.queue = call["queue"],
                            .filter = selection.filter,
                            .start = selection.start.value_or(ScanCursor())});
-  const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
-  while (scan.has_more() && left() > 0 && std::chrono::steady_clock::now() < deadline) {
+  while (scan.has_more() && left() > 0) {
     SEGUE_ASSIGN_OR_RETURN(matches, scan.next(left()));
     SEGUE_RETURN_IF_ERROR(act(matches));
+    if (session.must_pause()) break;
   }
   selection.start = scan.cursor();
   return scan.has_more();
@@ -261,7 +260,7 @@ Reply redrive_messages(Call& call) {
   options.dry_run = selection->is_dry_run;
   options.filter = selection->filter;
   options.held_keys = selection->held_keys;
-  ApiMessageSession session(call.session);
+  ApiMessageSession session(call);
   if (selection->id) return redrive_one(session, call, *selection->id, options);
 
   MessageMover mover(session, call["queue"], options);
@@ -300,18 +299,16 @@ Reply remove_messages(Call& call) {
   if (!selection->id && selection->filter.empty())
     return bad_request("the filter is empty; to remove all messages, purge the queue");
   SEGUE_RETURN_IF_ERROR(selection->filter.check_values());
-  ApiMessageSession session(call.session);
+  ApiMessageSession session(call);
   QueueRemover remover(session, call["queue"], selection->filter, selection->is_dry_run);
   const QueueRemover::Counts& counts = remover.counts();
   JsonWriter json;
   json.begin_object();
   if (!selection->start || selection->is_checking) {
-    const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
     SEGUE_ASSIGN_OR_RETURN(
         reach,
         is_forced ? FilterReach::kSome
-                  : reach_of_negation(session, call["queue"], selection->filter, selection->start,
-                                      [&] { return std::chrono::steady_clock::now() > deadline; }));
+                  : reach_of_negation(session, call["queue"], selection->filter, selection->start));
     if (reach == FilterReach::kEverything) {
       if (!selection->is_dry_run)
         return bad_request(fmt::format("{}; check it, or add \"force\": true", kMatchesEverything));
@@ -343,7 +340,7 @@ Reply remove_messages(Call& call) {
 Reply preview_queue_removal(Call& call, QueueRemoval removal) {
   if (call.flag("if-empty") || call.flag("if-unused"))
     return bad_request("a dry run cannot be combined with if-empty or if-unused");
-  ApiMessageSession session(call.session);
+  ApiMessageSession session(call);
   SEGUE_ASSIGN_OR_RETURN(preview, preview_removal(session, call["queue"], removal));
   JsonWriter json;
   preview.write(json.begin_object());

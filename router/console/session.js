@@ -32,7 +32,7 @@ export async function startSession(scope, user) {
 
 export const hasRole = (tag) => session.admin || session.user.tags.includes(tag);
 
-/** Returns the seconds between polls of totals. For most users, the router queries each queue. */
+/** Returns the seconds between polls of totals. The router may cache them for half as long. */
 export const totalsInterval = (queues = 0) =>
   (hasRole('monitoring') ? 5 : Math.max(5, queues / 1000));
 
