@@ -17,6 +17,7 @@
 #include "router/catalog/departed_routers.h"
 #include "router/catalog/exclusive_queues.h"
 #include "router/catalog/queue_lookup.h"
+#include "router/catalog/stopped_queues.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/core/session_core.h"
 #include "router/delivery/delivery_path.h"
@@ -96,13 +97,17 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                {nodes, node_requests, catalog, catalog_leader, catalog_requests}, time),
         lookup(router_id, incarnation, catalog, leaders),
         usage(catalog, nodes, node_requests, time),
+        stopped(catalog, nodes,
+                [this](const Session& session, QueueId queue) {
+                  return delivery.consumes_from(session, queue);
+                }),
         publish({config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
                  catalog, sessions, budget, time, audit, log},
-                usage, routes, shares.held_publish_bytes()),
+                usage, stopped, routes, shares),
         delivery(config.limits, shares.partition_subscriptions(), config.timeouts.request, catalog,
                  routes, sessions, node_requests, delivery_memory, time, log),
         memory(shares, config.timeouts.shard_unavailable_timeout, sessions, delivery,
-               delivery_memory, upload_memory, publish.shards(), time, log),
+               delivery_memory, upload_memory, publish, time, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
         departed(router_id, config.timeouts, catalog, nodes, catalog_requests, time, log),
         peers(router_id, catalog, nodes, departed, sessions, time,
@@ -231,6 +236,11 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
     return reply;
   }
 
+  void update_backlogs() {
+    stopped.update();
+    publish.on_backlogs_changed();
+  }
+
   void renew_catalog_lease() {
     follower.renew_lease();
     publish.queues().resume_deferred();
@@ -263,6 +273,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   ConnectionFences fences;
   QueueLookup lookup;
   VhostUsage usage;
+  StoppedQueues stopped;
   PublishPath publish;
   DeliveryPath delivery;
   MemoryGovernor memory;
@@ -345,6 +356,7 @@ void Router::remove_node(const std::string& id) {
   on_node_down(id, "it is not a member of the cluster");
   components_->usage.forget_node(id);
   components_->nodes.remove(id);
+  components_->stopped.update();
 }
 
 void Router::set_members_listener(std::function<void()> listener) {
@@ -404,6 +416,7 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
   // Notify the publish path before the request paths, so that resent publishes reach the node ahead
   // of newer requests such as a purge.
   components_->publish.shards().on_node_up(*node);
+  components_->update_backlogs();
   components_->delivery.on_node_up(*node);
   components_->node_requests.send_waiting();
   components_->catalog_requests.send_waiting();
@@ -436,6 +449,7 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   components_->publish.shards().on_node_down(*node);
   components_->delivery.on_node_down(*node);
   components_->routes.on_node_down(*node);
+  components_->stopped.update();
   // The nodes that take over its shards will report the same bytes, which must not count twice.
   if (can_fail_over()) components_->usage.forget_node(id);
 }
@@ -486,6 +500,7 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
       break;
     case v1::NodeFrame::kState:
       node->state = frame.state();
+      components_->update_backlogs();
       components_->on_node_state(*node);
       components_->publish.shards().on_node_state(*node);
       break;

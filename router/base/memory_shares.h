@@ -36,7 +36,7 @@ struct MemoryShares {
   std::uint64_t api_bytes() const { return limit / 4; }
   /// The memory for the wills of MQTT clients that have disconnected.
   std::uint64_t will_bytes() const { return limit / 8; }
-  /// The memory for the messages with MQTT's QoS 0 that wait without their sessions.
+  /// The memory for the publishes that wait without their clients. See HeldPublishes.
   std::uint64_t held_publish_bytes() const { return limit / 8; }
   /// The number of MQTT connections whose epochs are remembered after they have ended. Each takes
   /// about 128 bytes.
@@ -66,8 +66,8 @@ struct MemoryShares {
 /// Deliveries may take the whole budget, so that a full broker can always be drained. Uploads get
 /// only what the sessions do not hold otherwise, and publish windows what is left after that. So
 /// the budget is exceeded only by what was granted before others took the same memory, by
-/// unadmitted uploads, and by one message for each wait queue. MemoryShares::peak_session_bytes()
-/// leaves half a budget for those.
+/// unadmitted uploads, and by one message for each wait queue and each size class.
+/// MemoryShares::peak_session_bytes() leaves half a budget for those.
 struct BudgetShares {
   std::uint64_t budget = 0;
 
@@ -94,12 +94,14 @@ struct BudgetShares {
 
   /// Publish windows close when the sessions hold this much, well before any session is closed.
   std::uint64_t window_bytes() const { return budget - budget / 4; }
-  /// The windows of the publishers that could be blocked, while blocked ones hold `blocked_bytes`.
-  std::uint64_t blockable_window_bytes(std::uint64_t blocked_bytes) const {
-    return std::min(budget / 8, budget / 4 - std::min(budget / 4, blocked_bytes));
+  /// The windows of the publishers that could be blocked, while those that wait hold `waiting`.
+  std::uint64_t blockable_window_bytes(std::uint64_t waiting) const {
+    return std::min(budget / 8, budget / 4 - std::min(budget / 4, waiting));
   }
-  /// The most memory that blocked publishers may hold together. Above it, the router closes those
-  /// that were blocked last.
+  /// The pool for the publishers that wait. See WaitingMemory.
+  std::uint64_t waiting_bytes() const { return budget - budget / 4; }
+  /// If the process is about to exceed its limit, blocked publishers are closed before any other
+  /// session, until they hold only this much.
   std::uint64_t max_blocked_bytes() const { return budget / 2; }
 };
 

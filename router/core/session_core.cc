@@ -243,7 +243,7 @@ Result<std::shared_ptr<const void>> SessionCore::open_channel(const Session& ses
     paths_.audit.on_refused(session, "open_channel", "", refusal);
     return refusal;
   }
-  return sessions_.add_channel(session.principal().key());
+  return sessions_.add_channel(session);
 }
 
 Status SessionCore::switch_vhost(Session& session, const std::string& vhost) {
@@ -390,6 +390,12 @@ void SessionCore::expire_tokens() {
 
 // ---- closing sessions
 
+void SessionCore::release_queues(Session& session) {
+  if (!session.owns_queues()) return;
+  session.disown_queues();
+  paths_.exclusive.on_session_ended(session.id());
+}
+
 void SessionCore::end_iteration() {
   if (std::exchange(users_changed_, false)) recheck_access();
   // ended_ can grow during this loop. Destroying one session may send frames to another session,
@@ -465,7 +471,7 @@ void SessionCore::on_vhost_closed() {
 }
 
 void SessionCore::on_user_deleted(const std::string& name) {
-  if (sessions_.count_of(name).all == 0) return;
+  if (sessions_.count_of(name).all == 0 && sessions_.size() == sessions_.open_count()) return;
   sessions_.for_each([&](Session& session) {
     if (session.principal().key() == name) session.set_user_deleted();
   });

@@ -105,10 +105,17 @@ class SessionCore {
     if (session.status_only()) return close_without_catalog(session);
     paths_.publish.on_publish(session, batch, std::move(bodies), std::move(options));
   }
+  /// See PublishPath::admit_body() and on_body_resumed().
+  Step admit_body(Session& session, AnnouncedPublish& publish, RoutingBudget& budget) {
+    return paths_.publish.admit_body(session, publish, has_unsettled(session), budget);
+  }
+  void on_body_resumed(const Session& session) { paths_.publish.on_body_resumed(session); }
+  PublishDependence dependence() const { return paths_.publish.dependence(); }
   /// See InflightPublishes::has_full_disk().
   bool has_full_disk(ShardId shard) const { return paths_.publish.shards().has_full_disk(shard); }
   TraceTable& traces() const { return paths_.publish.traces(); }
   const VhostUsage& vhost_usage() const { return paths_.publish.usage(); }
+  const StoppedQueues& stopped_queues() const { return paths_.publish.stopped_queues(); }
   /// Returns the error that a message with this header is certain to be rejected with, if any.
   std::optional<v1::Error> check_publish(const Session& session, const v1::MessageHeader& header,
                                          RoutingBudget& budget) const {
@@ -139,6 +146,11 @@ class SessionCore {
 
   // ---- closing
 
+  /// See SessionTable::set_left().
+  void on_client_left(Session& session) { sessions_.set_left(session); }
+  /// Deletes the exclusive queues of a session whose client has left, so that they can be declared
+  /// again while its publishes still wait.
+  void release_queues(Session& session);
   /// Returns true until an ended session has been destroyed and its exclusive queues are deleted.
   bool is_releasing(SessionId id) const {
     return sessions_.contains(id) || paths_.exclusive.is_deleting_for(id);

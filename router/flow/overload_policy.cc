@@ -4,6 +4,7 @@
 #include <bit>
 #include <functional>
 #include <map>
+#include <tuple>
 #include <utility>
 
 namespace segue::router {
@@ -82,7 +83,7 @@ bool is_blocked_session(const SessionLoad& session) {
 }
 
 /// Closes the blocked connections that keep messages from other consumers, which could free the
-/// space, and those whose client has gone.
+/// space, and those whose client has gone unless they are held.
 void close_stuck_publishers(OverloadPlan& plan, const OverloadLimits& limits) {
   const TimePoint too_early = limits.now - limits.block_timeout;
   for (const SessionLoad* const session : plan.open_sessions(is_blocked_session)) {
@@ -91,7 +92,8 @@ void close_stuck_publishers(OverloadPlan& plan, const OverloadLimits& limits) {
     const bool is_stuck = blockage.stuck_since <= too_early;
     if (is_stuck && !blockage.has_failed) {
       plan.close(*session, Closure::Reason::kCannotSettle);
-    } else if (is_stuck || blockage.is_abandoned) {
+    } else if (is_stuck ||
+               (blockage.is_abandoned && session->client != SessionLoad::Client::kLeftAndHeld)) {
       plan.close(*session, Closure::Reason::kAbandoned);
     }
   }
@@ -111,16 +113,38 @@ void close_stalled_sessions(OverloadPlan& plan) {
     plan.close(*session, Closure::Reason::kStalledUpload);
 }
 
-/// Closes the newest of the blocked sessions until their weights add up to at most `limit`.
-void limit_blocked_sessions(OverloadPlan& plan, std::uint64_t limit,
-                            const OverloadPlan::Weight& weight_of) {
-  OverloadPlan::Sessions blocked = plan.open_sessions(is_blocked_session);
+/// Closes the newest of `sessions` until their weights add up to at most `limit`. Those whose
+/// client has left are first.
+void limit_waiting_sessions(OverloadPlan& plan, OverloadPlan::Sessions sessions,
+                            std::uint64_t limit, const OverloadPlan::Weight& weight_of,
+                            Closure::Reason reason) {
   std::uint64_t total = 0;
-  for (const SessionLoad* const session : blocked) total += weight_of(*session);
+  for (const SessionLoad* const session : sessions) total += weight_of(*session);
   if (total <= limit) return;
-  std::ranges::sort(blocked, {},
-                    [](const auto* one) { return std::pair(*one->blocked_since, one->id); });
-  plan.close_until(total - limit, blocked, weight_of, Closure::Reason::kTooManyBlocked);
+  // Spare the sessions whose messages are still in their sockets, because they hold little.
+  const std::uint64_t least = total / sessions.size() / 2;
+  std::erase_if(sessions, [&](const SessionLoad* one) { return weight_of(*one) < least; });
+  std::ranges::sort(sessions, {}, [](const SessionLoad* one) {
+    return std::tuple(one->client, one->blocked_since.value_or(TimePoint::max()), one->id);
+  });
+  plan.close_until(total - limit, sessions, weight_of, reason);
+}
+
+void limit_blocked_sessions(OverloadPlan& plan, const OverloadLimits& limits) {
+  using enum SessionLoad::Client;
+  const auto is_in_budget = [](const SessionLoad& one) {
+    return is_blocked_session(one) && one.client != kLeftAndHeld;
+  };
+  const auto is_connected = [](const SessionLoad& one) {
+    return is_blocked_session(one) && one.client == kConnected;
+  };
+  const auto has_left = [](const SessionLoad& one) { return one.client == kLeft; };
+  limit_waiting_sessions(plan, plan.open_sessions(is_in_budget), limits.blocked_bytes,
+                         &SessionLoad::own_bytes, Closure::Reason::kTooManyBlocked);
+  limit_waiting_sessions(plan, plan.open_sessions(is_connected), limits.blocked_sessions,
+                         one_session, Closure::Reason::kTooManyBlocked);
+  limit_waiting_sessions(plan, plan.open_sessions(has_left), limits.blocked_sessions, one_session,
+                         Closure::Reason::kAbandoned);
 }
 
 void close_newest_lightweight(OverloadPlan& plan, std::uint64_t count) {
@@ -155,8 +179,7 @@ std::vector<Closure> choose_sessions_to_close(std::span<const SessionLoad> sessi
   OverloadPlan plan(sessions);
   close_stuck_publishers(plan, limits);
   close_stalled_sessions(plan);
-  limit_blocked_sessions(plan, limits.blocked_bytes, &SessionLoad::own_bytes);
-  limit_blocked_sessions(plan, limits.blocked_sessions, one_session);
+  limit_blocked_sessions(plan, limits);
   close_newest_lightweight(plan, limits.excess_sessions);
   close_largest_sessions(plan, limits.excess_bytes);
   return plan.closures();

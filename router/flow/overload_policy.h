@@ -24,6 +24,13 @@ struct Blockage {
 
 /// The resources that one session holds.
 struct SessionLoad {
+  enum class Client : std::uint8_t {
+    kConnected,
+    kLeft,         // see Session::has_left()
+    kLeftAndHeld,  // the same, and the pool of HeldPublishes counts its memory instead of the
+                   // budget
+  };
+
   SessionId id;
   std::string_view vhost;
   std::uint64_t own_bytes = 0;
@@ -37,13 +44,15 @@ struct SessionLoad {
   bool has_stopped_reading = false;
   /// True if its upload has stalled while other uploads wait for that memory.
   bool has_stalled_upload = false;
+  Client client = Client::kConnected;
 };
 
 struct OverloadLimits {
   TimePoint now;
-  /// How long a blocked connection may stay stuck or abandoned.
+  /// How long a blocked connection may stay stuck, or abandoned without being held.
   Duration block_timeout{};
-  /// The limits on all blocked sessions together.
+  /// The limits on all blocked sessions together. Held sessions do not count. The first limit
+  /// applies separately to the other sessions whose clients have left.
   std::uint64_t blocked_sessions = UINT64_MAX;
   std::uint64_t blocked_bytes = UINT64_MAX;
   /// The number of lightweight sessions that no longer fit in the process.

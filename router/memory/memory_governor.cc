@@ -6,8 +6,11 @@
 #include <bit>
 #include <map>
 #include <set>
+#include <span>
 #include <utility>
 #include <vector>
+
+#include "common/proto_helpers/throttle.h"
 
 namespace segue::router {
 
@@ -27,6 +30,8 @@ constexpr std::chrono::seconds kMaxCheckInterval{5};
 // Reading less than this is no progress, because it may be only heartbeats.
 constexpr std::uint64_t kMinProgressBytes = 1024;
 constexpr std::uint64_t kBusySessionBytes = 32 << 10;  // about that of a busy session with TLS
+// About what a session and its connection take without their socket and their messages.
+constexpr std::uint64_t kLeftSessionBytes = 8 << 10;
 
 std::uint64_t left_after(std::uint64_t total, std::uint64_t used) {
   return total - std::min(total, used);
@@ -54,7 +59,8 @@ std::string text_of(Closure::Reason reason, std::uint64_t bytes) {
       return "the connection's publishes are blocked, so it cannot acknowledge its deliveries; "
              "publish and consume on separate connections";
     case Closure::Reason::kAbandoned:
-      return "the connection ended while it was blocked";
+      return "the connection ended while its publishes waited, and the router cannot keep them; "
+             "see `segue status` for the cause, or raise the router's memory_limit";
     case Closure::Reason::kStoppedReading:
       return "the client has stopped reading, while other clients wait for the memory of its "
              "messages";
@@ -109,16 +115,26 @@ void MemoryGovernor::review() {
   charged_bytes_ = sessions_.idle_bytes();
   std::uint64_t shared = 0;
   UploadMemory::BytesByVhost draining;
+  WaitingMemory::BytesByVhost waiting;
+  waiting_bytes_ = blockable_bytes_ = 0;
+  std::erase_if(held_sessions_, [this](const auto& one) { return !sessions_.contains(one.first); });
   bool has_blocked = false;
   std::vector<std::pair<Session*, std::uint64_t>> idle;
   std::vector<Session*> publishers;
   sessions_.for_each_active([&](Session& session) {
     if (!session.open() || session.ended()) return;
     const std::uint64_t bytes = own_bytes_of(session);
-    charged_bytes_ += bytes;
     shared += session.shared_bytes();
+    has_blocked |= session.has_left();
+    if (session.has_left() && hold(session, bytes)) return;
+    charged_bytes_ += bytes;
     const PublishLedger& ledger = *session.ledger();
-    if (ledger.is_publishing()) {
+    if (ledger.may_block()) blockable_bytes_ += is_waiting(session) ? bytes : ledger.memory_bytes();
+    if (is_waiting(session)) {
+      waiting[session.identity().vhost] += bytes;
+      waiting_bytes_ += bytes;
+    }
+    if (ledger.is_publishing() || is_waiting(session)) {
       publishers.push_back(&session);
       has_blocked |= ledger.is_blocked(time_.now);
       if (!ledger.is_blocked(time_.now))
@@ -138,7 +154,10 @@ void MemoryGovernor::review() {
                          shares_.min_session_bytes(), shares_.max_session_bytes());
     excess_sessions = count_excess_sessions();
   }
+  publishes_.waiting_memory().update(BudgetShares{budget_}.waiting_bytes(), waiting);
   enforce_limits(excess_sessions, has_blocked);
+  // send_windows() needs the waiting publishers at the end.
+  std::ranges::partition(publishers, [this](const Session* one) { return !is_waiting(*one); });
   send_windows(publishers);
   delivery_memory_.set_budget(budget_);
   upload_memory_.update(budget_, charged_bytes_, std::move(draining));
@@ -148,55 +167,59 @@ void MemoryGovernor::review() {
   }
 }
 
+bool MemoryGovernor::hold(const Session& session, std::uint64_t bytes) {
+  MemoryPool& pool = publishes_.held().pool();
+  const std::string& vhost = session.identity().vhost;
+  bytes += kLeftSessionBytes;
+  if (!held_sessions_.contains(session.id()) && !pool.fits(vhost, bytes)) return false;
+  Reservation& memory = held_sessions_[session.id()];
+  if (memory.bytes() != bytes) memory = pool.reserve(vhost, bytes);
+  return true;
+}
+
 // ---- slowing down
 
 void MemoryGovernor::send_windows(const std::vector<Session*>& publishers) {
-  struct Blocked {
-    std::uint64_t sessions = 0;
-    std::uint64_t bytes = 0;
-  };
-  Blocked all_blocked;
-  std::map<std::string_view, Blocked> blocked_by_vhost;
-  std::uint64_t may_block = 0;                   // but are not blocked
+  std::uint64_t waiting = 0;
+  std::uint64_t may_block = 0;                   // but do not wait
   std::vector<BulkWindow::Publisher> published;  // parallel to `publishers`
   for (Session* const session : publishers) {
     PublishLedger& ledger = *session->ledger();
-    ledger.report_throttle(ledger.current_limit(), time_.now);
+    // PublishQueues reports a reason that blocks, together with its details.
+    if (const v1::Throttle limit = make_throttle(ledger.current_limit());
+        limit.reason() != v1::THROTTLE_NONE && !is_blocking(limit))
+      ledger.report_throttle(limit, time_.now);
     published.push_back({ledger.take_recent_bytes(), ledger.bulk_at()});
-    if (!ledger.is_blocked(time_.now)) {
-      may_block += ledger.may_block() ? 1 : 0;
-      continue;
-    }
-    for (Blocked* const sum : {&all_blocked, &blocked_by_vhost[session->identity().vhost]}) {
-      ++sum->sessions;
-      sum->bytes += session->ended() ? 0 : own_bytes_of(*session);
-    }
+    if (ledger.may_block()) ++(is_waiting(*session) ? waiting : may_block);
   }
-  bulk_window_.update(published, publishes_.take_feedback(), time_.now);
-  if (bulk_window_.has_light_publisher()) publishes_.announce_light_publisher();
+  // Slowing a bulk publisher down would not help one that waits.
+  bulk_window_.update(std::span(published).first(publishers.size() - waiting),
+                      publishes_.shards().take_feedback(), time_.now);
+  if (bulk_window_.has_light_publisher()) publishes_.shards().announce_light_publisher();
 
   const BudgetShares shares{budget_};
   const std::uint64_t headroom = ceiling() - budget_;
   for (std::size_t i = 0; i < publishers.size(); ++i) {
     PublishLedger& ledger = *publishers[i]->ledger();
     ledger.set_bulk_at(published[i].bulk_at);
-    // The blocked publishers of another virtual host do not count for one that is not blocked.
-    const Blocked blocked = ledger.is_blocked(time_.now) || blocked_by_vhost.empty()
-                                ? all_blocked
-                                : blocked_by_vhost[publishers[i]->identity().vhost];
-    const std::uint64_t rivals = publishers.size() - all_blocked.sessions + blocked.sessions;
-    // Neither do its uploads, as far as the process has room for them beyond the budget.
+    // Waiting publishers take no more, so they are no rivals for one whose publishes are stored.
+    const bool waits = is_waiting(*publishers[i]);
+    const std::uint64_t waiting_rivals = waits ? waiting : 0;
+    // Another virtual host's uploads do not count, as far as the process has room for them beyond
+    // the budget.
     const std::uint64_t foreign_uploads =
         std::min(upload_memory_.bytes_outside(publishers[i]->identity().vhost), headroom);
+    const std::uint64_t charged = left_after(charged_bytes_, foreign_uploads);
+    std::uint64_t room = left_after(shares.window_bytes(), charged);
+    // What waits may never be freed, so it must not close the windows of the others.
+    if (!waits) room = std::max(room, std::min(waiting_bytes_, left_after(budget_, charged)) / 8);
     // Leave a share for the next publisher.
-    std::uint64_t share =
-        left_after(shares.window_bytes(), left_after(charged_bytes_, foreign_uploads)) /
-        (rivals + 1);
+    std::uint64_t share = room / (publishers.size() - waiting + waiting_rivals + 1);
     // A window cannot be taken back when a disk fills up, and the input that waits behind it takes
     // up to twice as much memory again. So keep it small for every publisher that could be blocked.
     if (ledger.may_block()) {
-      const std::uint64_t room = shares.blockable_window_bytes(blocked.bytes);
-      share = std::min(share, room / (may_block + blocked.sessions + 1));
+      share = std::min(share, shares.blockable_window_bytes(waits ? waiting_bytes_ : 0) /
+                                  (may_block + waiting_rivals + 1));
     }
     send_window(*publishers[i], share, bulk_window_.of(published[i].bytes));
   }
@@ -214,8 +237,10 @@ std::uint64_t MemoryGovernor::count_excess_sessions() const {
 
 std::uint64_t MemoryGovernor::ceiling() const {
   // Each pool can exceed its size by one message. With a small limit, that alone can exceed the
-  // budget, although every session keeps to the rules.
-  const std::uint64_t reserved = delivery_memory_.used_bytes() + upload_memory_.used_bytes();
+  // budget, although every session keeps to the rules. So can publishes without confirms, in a
+  // burst or before their stall is known, and closing their sessions would lose them.
+  const std::uint64_t reserved =
+      delivery_memory_.used_bytes() + upload_memory_.used_bytes() + blockable_bytes_;
   const std::uint64_t available =
       std::min(shares_.peak_session_bytes(), left_after(shares_.process_bytes(), other_bytes_));
   return std::max(budget_, std::min(budget_ + reserved, available));
@@ -243,7 +268,7 @@ void MemoryGovernor::enforce_limits(std::uint64_t excess_sessions, bool has_bloc
     if (!session.open() || session.ended()) return;
     // Leave out the idle majority, unless any session may have to go.
     if (!is_short && !checks_readers && !stalled_uploads.contains(session.id()) &&
-        !session.ledger()->is_blocked(time_.now))
+        !session.ledger()->is_blocked(time_.now) && !session.has_left())
       return;
     SessionLoad& load = loads.emplace_back(load_of(session));
     load.has_stalled_upload = stalled_uploads.contains(session.id());
@@ -251,10 +276,13 @@ void MemoryGovernor::enforce_limits(std::uint64_t excess_sessions, bool has_bloc
     load.awaited_bytes = position ? awaited_bytes_of(session) : 0;
     load.has_stopped_reading = load.awaited_bytes > 0 && has_stopped_reading(session, *position);
   });
+  std::uint64_t blocked_bytes = 0;
+  for (const SessionLoad& load : loads) blocked_bytes += load.blocked_since ? load.own_bytes : 0;
   const OverloadLimits limits{.now = time_.now,
                               .block_timeout = block_timeout_,
                               .blocked_sessions = std::min(max_sessions_, shares_.sessions()) / 2,
-                              .blocked_bytes = BudgetShares{budget_}.max_blocked_bytes(),
+                              .blocked_bytes = std::max(BudgetShares{budget_}.max_blocked_bytes(),
+                                                        left_after(blocked_bytes, excess_bytes)),
                               .excess_sessions = excess_sessions,
                               .excess_bytes = excess_bytes};
   for (const Closure& closure : choose_sessions_to_close(loads, limits)) carry_out(closure);
@@ -270,6 +298,12 @@ SessionLoad MemoryGovernor::load_of(Session& session) const {
       .blockage = session.blockage()};
   if (session.ledger()->is_blocked(time_.now))
     load.blocked_since = session.ledger()->blocked_since();
+  if (held_sessions_.contains(session.id())) {
+    load.client = SessionLoad::Client::kLeftAndHeld;
+    load.own_bytes = 0;
+  } else if (session.has_left()) {
+    load.client = SessionLoad::Client::kLeft;
+  }
   return load;
 }
 

@@ -13,22 +13,22 @@
 #include "router/flow/overload_policy.h"
 #include "router/flow/upload_memory.h"
 #include "router/publish/bulk_window.h"
-#include "router/publish/inflight_publishes.h"
+#include "router/publish/publish_path.h"
 #include "router/session/session_table.h"
 
 namespace segue::router {
 
 /// Keeps the memory that sessions hold within what the rest of the process leaves free.
 ///
-/// It sizes the pools for deliveries and uploads, and the windows of the publishers, which also
-/// follow BulkWindow. It closes the sessions that choose_sessions_to_close() names. Not
-/// thread-safe.
+/// It sizes the pools for deliveries, uploads and waiting publishers, and the windows of the
+/// publishers, which also follow BulkWindow. It closes the sessions that choose_sessions_to_close()
+/// names. Not thread-safe.
 class MemoryGovernor {
  public:
   /// See OverloadLimits for `block_timeout`. The references must outlive this object.
   MemoryGovernor(MemoryShares shares, Duration block_timeout, SessionTable& sessions,
                  const DeliveryPath& deliveries, DeliveryMemory& delivery_memory,
-                 UploadMemory& upload_memory, InflightPublishes& publishes, const LoopTime& time,
+                 UploadMemory& upload_memory, PublishPath& publishes, const LoopTime& time,
                  Logger& log)
       : shares_(shares),
         block_timeout_(block_timeout),
@@ -84,11 +84,18 @@ class MemoryGovernor {
   void review();
   /// Returns the memory that the session holds, except for Session::shared_bytes().
   std::uint64_t own_bytes_of(const Session& session) const;
+  /// Charges a session whose client has left to the pool of HeldPublishes. Returns false if that
+  /// has no room.
+  bool hold(const Session& session, std::uint64_t bytes);
+  /// Returns true if the session's publishes without confirms may be waiting.
+  bool is_waiting(const Session& session) const {
+    return session.ledger()->may_block() && session.ledger()->is_waiting(time_.now);
+  }
   /// Adjusts the windows of the sessions that publish, and notes which are full.
   void send_windows(const std::vector<Session*>& publishers);
   /// Returns the memory that the sessions may hold before the largest are closed.
   std::uint64_t ceiling() const;
-  /// Closes sessions, if necessary. `has_blocked` is true if any publisher is blocked.
+  /// Closes sessions, if necessary. `has_blocked` is true if any publisher is blocked or has left.
   void enforce_limits(std::uint64_t excess_sessions, bool has_blocked);
   /// Returns how many lightweight sessions must go to free the memory that no session reports, such
   /// as the buffers of TLS.
@@ -105,18 +112,21 @@ class MemoryGovernor {
   const DeliveryPath& deliveries_;
   DeliveryMemory& delivery_memory_;
   UploadMemory& upload_memory_;
-  InflightPublishes& publishes_;
+  PublishPath& publishes_;
   const LoopTime& time_;
   Logger& log_;
   BulkWindow bulk_window_;
   std::uint64_t budget_ = shares_.max_session_bytes();
   std::uint64_t max_sessions_ = UINT64_MAX;
   std::uint64_t charged_bytes_ = 0;
+  std::uint64_t waiting_bytes_ = 0;    // the part of those in the sessions whose publishes wait
+  std::uint64_t blockable_bytes_ = 0;  // the same, plus the publishes that could wait
   std::optional<std::uint64_t> measured_;
   std::uint64_t other_bytes_ = 0;  // the last measurement, without `charged_bytes_`
   std::uint64_t input_bytes_ = 0;  // since the last review
   std::uint64_t ticks_ = 0;        // since the last review
   std::uint64_t shed_sessions_ = 0;
+  std::unordered_map<SessionId, Reservation> held_sessions_;
   std::unordered_map<SessionId, Reader> readers_;
   /// When a reader of each virtual host was last closed for a stall, unless that was long ago.
   std::map<std::string, TimePoint> last_stalls_;

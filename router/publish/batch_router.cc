@@ -9,6 +9,7 @@
 #include "common/base/utf8.h"
 #include "common/names/reply_queue.h"
 #include "common/proto_helpers/listing.h"
+#include "common/proto_helpers/throttle.h"
 #include "common/routing/topic_trie.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_kind.h"
@@ -101,19 +102,22 @@ void BatchRouter::on_tick() {
   if (is_current(context_.time.wall_ms)) current_at_ = context_.time.now;
 }
 
-bool BatchRouter::awaits_catalog(const ReceivedBatch& received) const {
-  if (is_current(received.time.wall_ms)) return false;
-  if (received.when_stalled == WhenStalled::kBlock) return true;
-  if (may_be_held(received.when_stalled)) return !has_lost_catalog();
-  return context_.catalog.complete() && context_.time.now < received.time.now + context_.timeout;
+std::optional<StallAction> BatchRouter::catalog_stall(WhenStalled policy,
+                                                      const LoopTime& received) const {
+  if (is_current(received.wall_ms)) return std::nullopt;
+  // An incomplete catalog has been without a leader since the router started.
+  const TimeWaited waited{
+      context_.catalog.complete() ? context_.time.now - received.now : Duration::max(),
+      context_.time.now - current_at_};
+  return decide_stall(policy, StallCause::kCatalog, waited, context_.timeout).action;
 }
 
 Result<Step> BatchRouter::route(IncomingBatch& incoming) {
   if (incoming.phase == IncomingBatch::Phase::kNew) begin(incoming);
   if (Result<Step> step = read_headers(incoming); !step || *step == Step::kRetryLater) return step;
   if (incoming.needs_current_catalog && incoming.may_defer) {
-    incoming.defer(incoming.received, PublishWait::kCatalog,
-                   "the router cannot reach the catalog leader");
+    incoming.defer(incoming.received, PublishWait::kCatalog, kNoCatalogLeader,
+                   make_throttle(v1::THROTTLE_CATALOG_UNAVAILABLE));
     incoming.phase = IncomingBatch::Phase::kDone;
     return Step::kDone;
   }
@@ -133,10 +137,10 @@ Result<Step> BatchRouter::route(IncomingBatch& incoming) {
 
 void BatchRouter::begin(IncomingBatch& incoming) const {
   incoming.phase = IncomingBatch::Phase::kRouting;
-  incoming.may_defer = awaits_catalog(incoming.received);
-  // A batch must be routed before it can be held, so in the end it takes the known bindings.
-  incoming.catalog_current = is_current(incoming.received.time.wall_ms) ||
-                             (may_be_held(incoming.received.when_stalled) && !incoming.may_defer);
+  const std::optional<StallAction> action =
+      catalog_stall(incoming.received.when_stalled, incoming.received.time);
+  incoming.may_defer = action == StallAction::kWait || action == StallAction::kBlock;
+  incoming.catalog_current = !action || action == StallAction::kRouteAnyway;
   if (const std::vector<bool>& selected = incoming.received.selected; !selected.empty()) {
     incoming.used_headers.resize(incoming.batch->distinct_headers().size());
     for (std::uint32_t i = 0; i < selected.size(); ++i) {
@@ -253,9 +257,7 @@ Step BatchRouter::route_header(IncomingBatch& incoming, HeaderRoute& header) {
 
 std::shared_ptr<const Route> BatchRouter::refusal_of(IncomingBatch& incoming,
                                                      const HeaderRoute& header) const {
-  // An outdated catalog may lack queues and bindings, so it is trusted only for messages that go
-  // through the default exchange to a known queue.
-  if (!incoming.catalog_current && (!header.exchange.empty() || header.route->targets.empty())) {
+  if (!incoming.catalog_current && needs_current_catalog(header.exchange, *header.route)) {
     incoming.needs_current_catalog = true;
     if (!may_be_held(incoming.received.when_stalled))
       incoming.session.ledger()->report_throttle(v1::THROTTLE_CATALOG_UNAVAILABLE,

@@ -15,19 +15,26 @@ class BatchRouter {
   BatchRouter(const PublishContext& context, const PublishQuota& quota, PublishStats& stats)
       : context_(context), quota_(quota), stats_(stats) {}
 
+  /// The explanation for a client whose publishes wait for the catalog.
+  static constexpr const char* kNoCatalogLeader = "the router cannot reach the catalog leader";
+
   /// Returns the error that a message with this header is certain to be rejected with, if any.
   std::optional<v1::Error> check_header(const Session& session, const v1::MessageHeader& header,
                                         RoutingBudget& budget) const;
   /// Routes the batch until the budget runs out. Defers all its messages if the catalog may be
   /// outdated. Returns an error for a malformed batch, for which the caller must close the session.
   Result<Step> route(IncomingBatch& incoming);
-  /// Returns true if `received` would have to wait before it is routed through an exchange.
-  bool awaits_catalog(const ReceivedBatch& received) const;
+  /// Returns what happens to a publish that was `received` at that time and
+  /// needs_current_catalog(), or nullopt if the catalog is current.
+  std::optional<StallAction> catalog_stall(WhenStalled policy, const LoopTime& received) const;
+  /// An outdated catalog may lack queues and bindings, so it is trusted only for messages that go
+  /// through the default exchange to a known queue.
+  static bool needs_current_catalog(std::string_view exchange, const Route& route) {
+    return !exchange.empty() || route.targets.empty();
+  }
   /// Counts and traces a batch whose routes are known.
   void report_routes(const IncomingBatch& incoming);
   TraceTable& traces() { return traces_; }
-  /// Returns true if the catalog has not been known to be current for the whole timeout.
-  bool has_lost_catalog() const { return context_.time.now >= current_at_ + context_.timeout; }
   void on_tick();
 
  private:

@@ -362,7 +362,7 @@ void BatchSubmitter::submit(IncomingBatch& incoming, Part whole) {
   }
   publish->positions = std::move(part.positions);
   publish->memory = ledger->charge_batch(header_bytes, overhead);
-  if (incoming.is_held) return quota_.hold(std::move(publish));
+  if (quota_.applies_to(incoming)) return quota_.submit(incoming, std::move(publish));
   partitions_.submit(std::move(publish));
 }
 

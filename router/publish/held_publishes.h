@@ -7,9 +7,11 @@
 
 namespace segue::router {
 
-/// Bounds the publishes with MQTT's QoS 0 that wait without their sessions. A held publish takes
-/// memory of its virtual host instead of its session's window, so the client can go on, disconnect
-/// or reconnect. It waits in InflightPublishes or in PublishQuota. Not thread-safe.
+/// Bounds the publishes that wait without their clients. Not thread-safe.
+///
+/// A held publish with MQTT's QoS 0 takes memory of its virtual host instead of its session's
+/// window, so the client can go on, disconnect or reconnect. It waits in InflightPublishes or in
+/// PublishQuota. MemoryGovernor charges the sessions whose clients have left to the same pool.
 class HeldPublishes {
  public:
   /// One virtual host may take half of `bytes`. See MemoryPool.
@@ -19,6 +21,7 @@ class HeldPublishes {
   /// Detaches the publish from its session, to which the caller must have reported it as stored.
   /// The publish must not outlive this object.
   void hold(PendingPublish& publish);
+  MemoryPool& pool() { return pool_; }
   void on_tick() { pool_.prune(); }
 
   /// Returns the number of held messages. A message counts once for each of its shards.

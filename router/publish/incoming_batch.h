@@ -45,7 +45,7 @@ enum class PublishWait {
   kMemory,   // its virtual host has too many large headers in flight (see HeaderWindow)
   kOrder,    // the retained copies of its messages are not stored yet
   kCatalog,  // its routes may depend on a change that this router's catalog lacks
-  kQuota,    // its virtual host is full
+  kQuota,    // its virtual host is full, or one of its queues is stopped
 };
 
 /// The result of validating and routing one message header. All messages of a batch that share
@@ -97,6 +97,9 @@ struct IncomingBatch {
   /// kCatalog or kQuota if an earlier attempt was deferred, with the explanation for the client.
   PublishWait deferred_for = PublishWait::kNone;
   std::string defer_reason = {};
+  std::unique_ptr<v1::Throttle> defer_throttle = {};
+  /// For kQuota, the queue that is stopped, unless the virtual host is full.
+  QueueId stopped_queue = {};
   /// For kQuota, the size of the copies of the first message, if there are several.
   std::uint64_t needed_bytes = 0;
   Phase phase = Phase::kNew;
@@ -134,6 +137,10 @@ struct IncomingBatch {
   std::shared_ptr<const void> quota = {};
   /// True if the parts go to PublishQuota::hold(), because the virtual host has no space for them.
   bool is_held = false;
+  /// True if a stopped queue has refused one of the headers.
+  bool has_stopped_queue = false;
+  /// Set if the whole batch must wait, because this queue's allowance has no room for it.
+  QueueId awaited_queue = {};
   /// True if large headers go to several queues. The parts then wait for HeaderWindow.
   bool is_paced = false;
   std::list<Part> paced_parts = {};
@@ -146,9 +153,10 @@ struct IncomingBatch {
     return route_bytes + walk.memory_bytes() + headers.capacity() * sizeof(HeaderRoute);
   }
   /// Moves `messages` to `rest`, where they wait until the cause `wait` has ended.
-  void defer(ReceivedBatch messages, PublishWait wait, std::string reason) {
+  void defer(ReceivedBatch messages, PublishWait wait, std::string reason, v1::Throttle throttle) {
     rest = std::make_unique<IncomingBatch>(
-        IncomingBatch{session, std::move(messages), wait, std::move(reason)});
+        IncomingBatch{session, std::move(messages), wait, std::move(reason),
+                      std::make_unique<v1::Throttle>(std::move(throttle))});
   }
 };
 

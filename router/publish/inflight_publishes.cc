@@ -7,8 +7,8 @@
 
 #include "common/names/fence_key.h"
 #include "common/proto_helpers/throttle.h"
-#include "common/rules/queue_kind.h"
 #include "router/base/errors.h"
+#include "router/publish/temporary_copies.h"
 
 namespace segue::router {
 
@@ -31,11 +31,8 @@ constexpr Duration kPacingBurst = std::chrono::milliseconds(60);
 constexpr Duration kMaxPacingPause = std::chrono::seconds(1);
 // Clients are not told that a shard is blocked while it pauses for less than this, as in a move.
 constexpr Duration kUnreportedPause = std::chrono::seconds(1);
-// How often the sessions of unsent publishes are told the reason. That visits each such publish.
-constexpr Duration kThrottleReportInterval = std::chrono::milliseconds(200);
-// While HeldPublishes is full, a shard may stall for this long before messages are dropped. Until
-// then, their sessions slow down, so that a failover or a burst loses nothing.
-constexpr Duration kLosslessStall = std::chrono::seconds(5);
+// How often review_unsent() runs. That visits each unsent publish.
+constexpr Duration kUnsentReviewInterval = std::chrono::milliseconds(200);
 
 // Returns the part of the node's window that a publish occupies. Credit ignores headers, but large
 // ones must not pile up in the socket to a slow node, where closing their session cannot free them.
@@ -136,32 +133,21 @@ bool InflightPublishes::available(const Backlog& backlog) const {
          !backlog.paused;
 }
 
-void InflightPublishes::report_throttle(const Backlog& backlog,
-                                        const PendingPublish& publish) const {
-  if (may_be_held(publish.when_stalled) && (publish.hold != nullptr || !available(backlog))) return;
-  const auto report = [&](v1::ThrottleReason reason, const std::string& node = {}) {
-    publish.ledger->report_throttle(reason, time_.now,
-                                    node.empty() ? backlog.route->node_id : node);
-  };
-  if (!backlog.route->usable()) return report(v1::THROTTLE_SHARD_UNAVAILABLE);
+v1::Throttle InflightPublishes::throttle_of(const Backlog& backlog) const {
+  const std::string& node = backlog.route->node_id;
+  if (!backlog.route->usable()) return make_throttle(v1::THROTTLE_SHARD_UNAVAILABLE, node);
   const Peer& peer = *backlog.peer;
-  if (!peer.blocked_reason.empty()) return report(alarm_reason(peer.node->state.blocked_by()));
-  if (backlog.paused) return report(backlog.pause_cause.reason(), backlog.pause_cause.node());
-  report(peer.paced_until > time_.now ? v1::THROTTLE_GARBAGE_COLLECTION : v1::THROTTLE_NODE_BUSY);
+  if (!peer.blocked_reason.empty())
+    return make_throttle(alarm_reason(peer.node->state.blocked_by()), node);
+  if (backlog.paused) return backlog.pause_cause;
+  return make_throttle(
+      peer.paced_until > time_.now ? v1::THROTTLE_GARBAGE_COLLECTION : v1::THROTTLE_NODE_BUSY,
+      node);
 }
 
 bool InflightPublishes::fails_fast(const Backlog& backlog) const {
   return backlog.route->usable() && backlog.peer->node->state.refuses_publishes() &&
          !backlog.is_urgent;
-}
-
-bool InflightPublishes::lacks_space(const Backlog& backlog) const {
-  if (!backlog.route->usable()) return false;
-  // The leader of a replicated shard also refuses publishes while too many followers are full.
-  return fails_fast(backlog) ||
-         (backlog.paused && backlog.pause_cause.reason() == v1::THROTTLE_DISK_ALARM &&
-          !backlog.pause_cause.node().empty() &&
-          backlog.pause_cause.node() != backlog.route->node_id);
 }
 
 bool InflightPublishes::has_full_disk(ShardId shard) const {
@@ -204,6 +190,14 @@ bool InflightPublishes::has_pending_for(const PublishLedger& ledger, ShardId sha
   return false;
 }
 
+bool InflightPublishes::any_pending(
+    ShardId shard, const std::function<bool(const PendingPublish&)>& matches) const {
+  const auto backlog = backlogs_.find(backlog_key(shard, false));
+  return backlog != backlogs_.end() &&
+         std::ranges::any_of(backlog->second.pending,
+                             [&](const auto& entry) { return matches(*entry.second); });
+}
+
 BulkWindow::Feedback InflightPublishes::take_feedback() {
   BulkWindow::Feedback feedback{std::nullopt, std::exchange(beside_light_publisher_, false)};
   for (auto& [node, peer] : peers_) {
@@ -224,11 +218,6 @@ void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
   Backlog& backlog = backlog_of(publish->shard(), is_urgent);
   const std::uint64_t batch_id = next_number_++ << kKeyBits | backlog_key(backlog.shard, is_urgent);
   publish->wire.set_batch_id(batch_id);
-  if (fails_fast(backlog) && publish->when_stalled == WhenStalled::kReject) {
-    report_throttle(backlog, *publish);
-    reject(*publish, refusal(backlog, *publish));
-    return;
-  }
   if (const v1::Error* const error = earlier_rejection(*publish)) return reject(*publish, *error);
   PublishLedger& ledger = *publish->ledger;
   const bool expects_more = ledger.detect_pipelining(backlog.route->node, time_.now);
@@ -365,7 +354,10 @@ void InflightPublishes::on_refusal(Backlog& backlog, Pending::iterator found,
   } else if (temporary) {
     pause(backlog, confirm);
   }
-  const bool may_wait = !confirm.refused() || found->second->when_stalled != WhenStalled::kReject;
+  const bool may_wait =
+      !confirm.refused() ||
+      decide_stall(found->second->when_stalled, StallCause::kDiskFull, {}, timeout_).action !=
+          StallAction::kReject;
   if (temporary && may_wait && !found->second->is_abandoned()) {
     keep_refused(backlog, *found->second);
   } else {
@@ -400,6 +392,7 @@ void InflightPublishes::pause(Backlog& backlog, const v1::ShardConfirm& confirm)
   backlog.pause_reason = fmt::format("node {}: {}", backlog.route->node_id, confirm.error().text());
   backlog.pause_cause =
       confirm.has_throttle() ? confirm.throttle() : make_throttle(v1::THROTTLE_SHARD_UNAVAILABLE);
+  if (backlog.pause_cause.node().empty()) backlog.pause_cause.set_node(backlog.route->node_id);
   backlog.backoff = std::clamp(backlog.backoff, kMinBackoff, kMaxBackoff);
   backlog.retry_at = time_.now + backlog.backoff;
   backlog.backoff *= 2;
@@ -471,7 +464,7 @@ void InflightPublishes::on_node_up(Node& node) {
     if (peer.blocked_reason.empty() || backlog.is_urgent) {
       resume(backlog);
     } else if (fails_fast(backlog)) {
-      refuse_unsent(backlog, Duration::zero());
+      review_unsent(backlog);
     }
   }
 }
@@ -548,13 +541,13 @@ void InflightPublishes::on_node_state(Node& node) {
     } else if (!was_blocked) {
       became_unavailable(backlog);
     } else if (fails_fast(backlog)) {
-      refuse_unsent(backlog, Duration::zero());
+      review_unsent(backlog);
     }
   }
 }
 
 void InflightPublishes::became_unavailable(Backlog& backlog) {
-  if (fails_fast(backlog)) refuse_unsent(backlog, Duration::zero());
+  if (fails_fast(backlog)) review_unsent(backlog);
   notify_waiting(backlog);
 }
 
@@ -572,7 +565,7 @@ void InflightPublishes::begin_waiting(Backlog& backlog, PendingPublish& publish,
   track_stall(backlog);
   if (may_be_held(publish.when_stalled)) return;
   if (backlog.route->paused() && time_.now < backlog.route->paused_at + kUnreportedPause) return;
-  report_throttle(backlog, publish);
+  publish.ledger->report_throttle(throttle_of(backlog), time_.now);
   const SessionId session = publish.ledger->options().session;
   if (backlog.notified.insert(session).second) listener_.on_waiting(session, backlog.shard, reason);
 }
@@ -596,20 +589,7 @@ void InflightPublishes::forget(PublishLedger& ledger) {
   }
 }
 
-void InflightPublishes::refuse_unsent(Backlog& backlog, Duration waited) {
-  for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
-    if (publish->second->sent || publish->second->when_stalled != WhenStalled::kReject) {
-      ++publish;
-      continue;
-    }
-    const TimePoint since = std::max(publish->second->waiting_since, backlog.last_reply_at);
-    if (time_.now - since < waited) return;
-    reject(*publish->second, refusal(backlog, *publish->second));
-    publish = remove_unsent(backlog, publish);
-  }
-}
-
-// ---- publishes that cannot be rejected
+// ---- stalls
 
 void InflightPublishes::track_stall(Backlog& backlog) const {
   // A node that returns and fails again before it has answered does not end the stall.
@@ -625,68 +605,66 @@ void InflightPublishes::track_stall(Backlog& backlog) const {
   track(backlog.down_since, !backlog.route->usable());
 }
 
+StallPlan InflightPublishes::plan_for(const Backlog& backlog, WhenStalled policy,
+                                      TimeWaited waited) const {
+  StallCause cause = fails_fast(backlog) ? StallCause::kDiskFull : StallCause::kShardUnavailable;
+  if (!backlog.route->usable()) {
+    waited.shard_down = time_.now - std::min(backlog.down_since, time_.now);
+  } else if (!fails_fast(backlog) && backlog.paused &&
+             backlog.pause_cause.reason() == v1::THROTTLE_DISK_ALARM &&
+             backlog.pause_cause.node() != backlog.route->node_id) {
+    cause = StallCause::kFollowerFull;
+  }
+  waited.cause = std::max(waited.cause, time_.now - std::min(backlog.stalled_since, time_.now));
+  return decide_stall(policy, cause, waited, timeout_);
+}
+
+std::optional<Stall> InflightPublishes::stall_of(ShardId shard) {
+  Backlog& backlog = backlog_of(shard, false);
+  track_stall(backlog);
+  if (backlog.stalled_since == TimePoint::max()) return std::nullopt;
+  return Stall{plan_for(backlog, WhenStalled::kBlock, {}), throttle_of(backlog),
+               unavailable_reason(backlog)};
+}
+
 bool InflightPublishes::keep_waiting(Backlog& backlog, PendingPublish& publish) {
-  if (publish.when_stalled == WhenStalled::kReject) return true;
-  // The time counts for the shard. If each copy waited for it, a broadcast would advance by only
-  // one window per timeout.
-  if (!backlog.route->usable() && backlog.down_since <= time_.now - timeout_) {
-    drop_temporary_copies(backlog, publish);
+  PublishLedger& ledger = *publish.ledger;
+  const bool is_stalled = !available(backlog);
+  if (publish.hold == nullptr && !(is_stalled && may_be_held(publish.when_stalled)))
+    ledger.report_throttle(throttle_of(backlog), time_.now);
+  // Once its session has ended, only HeldPublishes can account for a publish.
+  if (!is_stalled && !ledger.closed()) return true;
+  const StallPlan plan =
+      plan_for(backlog, publish.when_stalled,
+               {.publish = time_.now - std::max(publish.waiting_since, backlog.last_reply_at),
+                .cause = ledger.closed() ? Duration::max() : Duration::zero()});
+  if (plan.drops_temporary_copies) {
+    const DroppedCopies dropped = drop_temporary_copies(catalog_, publish);
+    dropped_copies_ += dropped.count;
+    if (dropped.count > 0 && !std::exchange(backlog.has_logged_drop, true)) {
+      log_.warn("temporary_copies_dropped", {{"shard", backlog.shard.value},
+                                             {"first_queue", dropped.example},
+                                             {"reason", unavailable_reason(backlog)}});
+    }
     if (publish.wire.targets().empty()) {
       listener_.on_stored(publish, {});
       return false;
     }
   }
-  if (may_be_held(publish.when_stalled)) return hold_if_due(backlog, publish);
-  // Too many blocked sessions are closed, so a short outage must not count. The time counts for the
-  // shard, or clients that reconnect could take all sessions.
-  if (lacks_space(backlog) ||
-      (!available(backlog) && backlog.stalled_since <= time_.now - timeout_)) {
-    publish.ledger->report_blocked(time_.now);
-    publish.header_window.reset();  // which the virtual host's other publishes need
+  if (publish.hold != nullptr) return true;
+  using enum StallAction;
+  if ((plan.action == kHoldOrWait || plan.action == kHoldOrDrop) && held_.has_room(publish)) {
+    listener_.on_stored(publish, {});
+    ledger.remove_pending_batch();
+    held_.hold(publish);
+  } else if (plan.action == kHoldOrDrop || plan.action == kReject) {
+    reject(publish, refusal(backlog, publish));
+    return false;
+  } else {
+    report_stall(ledger, plan.action, time_.now);
+    if (plan.action == kBlock) publish.header_window.reset();  // which other publishes need
   }
   return true;
-}
-
-bool InflightPublishes::hold_if_due(const Backlog& backlog, PendingPublish& publish) {
-  if (publish.hold != nullptr) return true;
-  const auto has_stalled_for = [&](Duration time) {
-    return publish.ledger->closed() || lacks_space(backlog) ||
-           (!available(backlog) && backlog.stalled_since <= time_.now - std::min(time, timeout_));
-  };
-  // MessageSender repeats a retained message once its late copy is stored, so it must see that.
-  const bool is_retained = publish.when_stalled == WhenStalled::kHoldRetained;
-  if (!has_stalled_for(is_retained ? timeout_ : kUnreportedPause)) return true;
-  if (held_.has_room(publish)) {
-    listener_.on_stored(publish, {});
-    publish.ledger->remove_pending_batch();
-    held_.hold(publish);
-    return true;
-  }
-  if (!has_stalled_for(kLosslessStall)) return true;
-  reject(publish, refusal(backlog, publish));
-  return false;
-}
-
-void InflightPublishes::drop_temporary_copies(Backlog& backlog, PendingPublish& publish) {
-  if (std::exchange(publish.targets_checked_at, catalog_.index()) == catalog_.index()) return;
-  auto& targets = *publish.wire.mutable_targets();
-  std::uint64_t copies = 0;
-  std::string_view example;
-  const auto drop = [&](const v1::QueueTarget& target) {
-    const v1::QueueDefinition* const queue = catalog_.state().find_queue(
-        target.is_partition() ? publish.partition_of : QueueId(target.queue_id()));
-    if (queue != nullptr && !is_subscriber_queue(*queue)) return false;
-    if (queue != nullptr) example = queue->name();
-    copies += target.messages().empty() ? publish.count
-                                        : static_cast<std::uint32_t>(target.messages_size());
-    return true;
-  };
-  targets.erase(std::remove_if(targets.begin(), targets.end(), drop), targets.end());
-  dropped_copies_ += copies;
-  if (copies == 0 || std::exchange(backlog.has_logged_drop, true)) return;
-  log_.warn("temporary_copies_dropped", {{"shard", backlog.shard.value},
-                                         {"first_queue", example},
-                                         {"reason", unavailable_reason(backlog)}});
 }
 
 void InflightPublishes::review_unsent(Backlog& backlog) {
@@ -694,12 +672,11 @@ void InflightPublishes::review_unsent(Backlog& backlog) {
   for (auto entry = backlog.pending.begin(); entry != backlog.pending.end();) {
     PendingPublish& publish = *entry->second;
     if (publish.sent || keep_waiting(backlog, publish)) {
-      if (!publish.sent) report_throttle(backlog, publish);
       ++entry;
-    } else {
-      relieved.insert(publish.ledger->options().session);
-      entry = remove_unsent(backlog, entry);
+      continue;
     }
+    if (publish.wire.targets().empty()) relieved.insert(publish.ledger->options().session);
+    entry = remove_unsent(backlog, entry);
   }
   if (relieved.empty()) return;
   // A client whose last waiting copy was dropped must not stay blocked until the node returns.
@@ -720,13 +697,10 @@ void InflightPublishes::on_tick() {
     track_stall(backlog);
     if (backlog.paused) retry_if_due(backlog);
     if (backlog.route->paused()) notify_waiting(backlog);
-    // Nothing times out at a full disk: publishes were either rejected at once or wait for space.
-    if (backlog.unsent > 0 && !available(backlog) && !fails_fast(backlog))
-      refuse_unsent(backlog, timeout_);
   }
   for (auto& [node, peer] : peers_) pump(peer);
   if (time_.now < next_report_) return;
-  next_report_ = time_.now + kThrottleReportInterval;
+  next_report_ = time_.now + kUnsentReviewInterval;
   for (auto& [key, backlog] : backlogs_) {
     if (backlog.unsent > 0) review_unsent(backlog);
   }

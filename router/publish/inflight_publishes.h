@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -22,6 +23,13 @@
 
 namespace segue::router {
 
+/// What a publish with WhenStalled::kBlock would meet at present.
+struct Stall {
+  StallPlan plan;
+  v1::Throttle throttle;
+  std::string reason;  // for the client
+};
+
 /// Sends publishes to the nodes and keeps them, per shard, until they are confirmed. A publish
 /// waits while its shard is down or blocked. It also waits while its node is at the limit on
 /// unconfirmed bytes (the window), or has asked for a lower rate.
@@ -31,8 +39,7 @@ namespace segue::router {
 /// in-flight publishes to that shard are answered. If the node has meanwhile stored a newer publish
 /// from the same session, the older one is rejected instead of retried.
 ///
-/// A publish that cannot be rejected (see WhenStalled) has no timeout. Only its copies for
-/// temporary queues are dropped, once their shard has been down for that time.
+/// decide_stall() determines how long a publish waits, and what happens to it then.
 ///
 /// Urgent publishes (see is_urgent_publish()) have a backlog of their own, which a blocked node
 /// does not stop. Not thread-safe.
@@ -89,6 +96,8 @@ class InflightPublishes {
   /// the newest publishes of a long backlog.
   bool has_pending_for(const PublishLedger& ledger, ShardId shard, QueueId queue,
                        std::uint64_t mark) const;
+  /// Returns true if one of the shard's pending publishes `matches`. Skips the urgent ones.
+  bool any_pending(ShardId shard, const std::function<bool(const PendingPublish&)>& matches) const;
   /// Returns the measurements for BulkWindow from the confirms received since the last call.
   BulkWindow::Feedback take_feedback();
   /// Sets ShardPublish.has_light_publisher in the next publish to each node. The node passes it on
@@ -101,6 +110,8 @@ class InflightPublishes {
   /// Returns true while a shard that has rejected a publish with the cause DISK_FULL would do so
   /// again.
   bool has_full_disk(ShardId shard) const;
+  /// Returns nullopt if the shard takes publishes.
+  std::optional<Stall> stall_of(ShardId shard);
 
  private:
   struct Peer;
@@ -149,20 +160,17 @@ class InflightPublishes {
   Backlog& backlog_of(ShardId shard, bool is_urgent);
   std::string unavailable_reason(const Backlog& backlog) const;
   bool available(const Backlog& backlog) const;
-  /// Reports to the session of an unsent publish why the shard's publishes are not sent.
-  void report_throttle(const Backlog& backlog, const PendingPublish& publish) const;
+  /// Returns why the shard's publishes are not sent.
+  v1::Throttle throttle_of(const Backlog& backlog) const;
   /// Returns true if the shard's publishes should be rejected instead of waiting, because its node
   /// is blocked by a long-term condition such as a full disk.
   bool fails_fast(const Backlog& backlog) const;
-  /// Returns true if the disk of the shard's leader, or of a follower that it needs, is full.
-  bool lacks_space(const Backlog& backlog) const;
   void track_stall(Backlog& backlog) const;
-  /// Applies WhenStalled to an unsent publish. Returns false if the publish has had its outcome, in
-  /// which case the caller must remove it.
+  /// Calls decide_stall() with the shard's cause, and adds the shard's times to `waited`.
+  StallPlan plan_for(const Backlog& backlog, WhenStalled policy, TimeWaited waited) const;
+  /// Carries out the plan for an unsent publish, and tells its session why it waits. Returns false
+  /// if the publish has had its outcome, in which case the caller must remove it.
   bool keep_waiting(Backlog& backlog, PendingPublish& publish);
-  /// Like keep_waiting(), for a publish that may be held.
-  bool hold_if_due(const Backlog& backlog, PendingPublish& publish);
-  void drop_temporary_copies(Backlog& backlog, PendingPublish& publish);
   void review_unsent(Backlog& backlog);
   bool has_room(const Peer& peer, std::uint64_t cost) const;
   void send(Backlog& backlog, PendingPublish& publish);
@@ -179,7 +187,6 @@ class InflightPublishes {
   void pause(Backlog& backlog, const v1::ShardConfirm& confirm);
   void keep_refused(Backlog& backlog, PendingPublish& publish);
   void refuse_overtaken(Backlog& backlog, const PendingPublish& stored);
-  void refuse_unsent(Backlog& backlog, Duration waited);
   /// Reports to the listener that the publish has failed for good.
   void reject(const PendingPublish& publish, const v1::Error& error);
   void complete(Backlog& backlog, Pending::iterator found);

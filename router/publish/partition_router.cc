@@ -20,6 +20,7 @@ namespace {
 
 /// Messages without a key change their partition after this many, so that batches stay batches.
 constexpr std::uint64_t kUnkeyedBlock = 256;
+constexpr Duration kResizeReviewInterval = std::chrono::milliseconds(50);
 
 /// Returns the positions that a list of messages selects in `publish`, where an empty list selects
 /// all.
@@ -167,8 +168,11 @@ void PartitionRouter::advance(const Key& key) {
         send_queue.sealed != 0 || send_queue.partition_set != queue->partitions(0).id();
     must_wait = (is_outdated && send_queue.in_flight > 0) || awaits_first_split(*queue);
   }
-  if (must_wait && time_.now - send_queue.waiting_since >= timeout_)
-    time_out(*queue, send_queue, is_behind);
+  // This runs in every loop iteration, and the review visits each waiting message.
+  if (must_wait && time_.now >= send_queue.review_at) {
+    send_queue.review_at = time_.now + kResizeReviewInterval;
+    review_waiting(*queue, send_queue, is_behind);
+  }
   if (must_wait && !send_queue.waiting.empty()) {
     send_queue.waiting[0].whole->original.ledger->report_throttle(v1::THROTTLE_RESIZE, time_.now);
     blocked_.insert(key);
@@ -188,17 +192,20 @@ void PartitionRouter::advance(const Key& key) {
   if (--send_queue.in_flight == 0) send_queues_.erase(key);
 }
 
-void PartitionRouter::time_out(const v1::QueueDefinition& queue, SendQueue& send_queue,
-                               bool is_behind) {
+void PartitionRouter::review_waiting(const v1::QueueDefinition& queue, SendQueue& send_queue,
+                                     bool is_behind) {
+  const Duration waited = time_.now - send_queue.waiting_since;
   for (Piece& piece : std::exchange(send_queue.waiting, {})) {
     const PendingPublish& original = piece.whole->original;
-    if (original.when_stalled == WhenStalled::kBlock) {
-      original.ledger->report_blocked(time_.now);
+    const StallAction action =
+        decide_stall(original.when_stalled, StallCause::kResize, {waited, waited}, timeout_).action;
+    if (action == StallAction::kBlock) {
       original.ledger->report_throttle(
           is_behind ? v1::THROTTLE_CATALOG_UNAVAILABLE : v1::THROTTLE_SHARD_UNAVAILABLE, time_.now);
     }
-    // A held message troubles nobody, and HeldPublishes bounds its memory.
-    if (original.when_stalled == WhenStalled::kBlock || original.hold != nullptr) {
+    // A part of a publish cannot be held on its own, so kHoldOrDrop keeps only what is held.
+    if (action == StallAction::kWait || action == StallAction::kBlock || original.hold != nullptr) {
+      if (original.hold == nullptr) report_stall(*original.ledger, action, time_.now);
       send_queue.waiting.push_back(std::move(piece));
       continue;
     }

@@ -48,6 +48,10 @@ class PartitionRouter final : private InflightPublishes::Listener {
   void submit(std::unique_ptr<PendingPublish> publish);
   /// Returns true if a message of the session before `end_seq` waits for the queue's resize.
   bool has_waiting_before(SessionId session, QueueId queue, std::uint64_t end_seq) const;
+  /// Returns true if a message of the session for the queue's partitions has had no outcome.
+  bool has_unanswered(SessionId session, QueueId queue) const {
+    return send_queues_.contains({session, queue});
+  }
   /// Drops the unsent publishes of a closed session, except those that may be held.
   void forget(PublishLedger& ledger);
   /// Sends the messages that need not wait any longer, and rejects those that have timed out.
@@ -70,6 +74,7 @@ class PartitionRouter final : private InflightPublishes::Listener {
     /// The id of a partition that has refused the waiting messages because it is sealed, or 0.
     std::uint64_t sealed = 0;
     TimePoint waiting_since{};
+    TimePoint review_at{};
   };
   using Key = std::pair<SessionId, QueueId>;
 
@@ -86,8 +91,8 @@ class PartitionRouter final : private InflightPublishes::Listener {
   SendQueue& add_waiting(QueueId queue, Piece piece);
   /// Sends or rejects the send queue's waiting messages if it can.
   void advance(const Key& key);
-  /// Applies WhenStalled to the waiting messages, whose time is up.
-  void time_out(const v1::QueueDefinition& queue, SendQueue& send_queue, bool is_behind);
+  /// Carries out decide_stall() for the waiting messages.
+  void review_waiting(const v1::QueueDefinition& queue, SendQueue& send_queue, bool is_behind);
   /// Returns true while publishes from before the queue's first split may be on their way to it.
   bool awaits_first_split(const v1::QueueDefinition& queue);
   void send(const v1::QueueDefinition& queue, const Piece& piece, SendQueue& send_queue);

@@ -9,28 +9,16 @@
 #include "common/base/bytes.h"
 #include "common/base/clock.h"
 #include "common/base/ids.h"
+#include "router/publish/stall_policy.h"
 #include "router/session/publish_ledger.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::router {
 
-/// What happens to a publish that cannot be stored at present, whether a disk or its virtual host
-/// is full, its node is down or short of memory, or the router's catalog may be outdated.
-enum class WhenStalled : std::uint8_t {
-  /// It is rejected, at once for lack of space and otherwise after a timeout. Its client learns of
-  /// that, and can repeat it.
-  kReject,
-  /// It waits for as long as the cause lasts. Its session counts as blocked from the moment at
-  /// which the publish would otherwise be rejected.
-  kBlock,
-  /// It waits too, but in HeldPublishes, and is dropped if that is full. For MQTT's QoS 0.
-  kHold,
-  /// Like kHold, for retained messages and their copies.
-  kHoldRetained,
-};
-
-inline bool may_be_held(WhenStalled when) {
-  return when == WhenStalled::kHold || when == WhenStalled::kHoldRetained;
+/// Records in the ledger that a publish of its session goes on waiting.
+inline void report_stall(PublishLedger& ledger, StallAction action, TimePoint now) {
+  ledger.report_waiting(now);
+  if (action == StallAction::kBlock) ledger.report_blocked(now);
 }
 
 /// Collects the replies for a client batch in which some messages go to several shards.
@@ -78,8 +66,9 @@ struct ShardBatch {
   QueueId partition_of;
   /// See ReceivedBatch::in_progress.
   std::shared_ptr<const void> in_progress;
-  /// See VhostUsage::reserve() and HeaderWindow::reserve(). Either may be null.
+  /// See reserve() in VhostUsage, StoppedQueues and HeaderWindow. Each may be null.
   std::shared_ptr<const void> quota;
+  std::shared_ptr<const void> allowance;
   std::shared_ptr<const void> header_window;
   /// Set by HeldPublishes. The session then awaits no outcome.
   std::shared_ptr<const void> hold;

@@ -42,10 +42,13 @@ class PublishConfirms final : public InflightPublishes::Listener {
     std::uint64_t rejected = 0;
     /// The messages with QoS 0 that were lost when no session could count them any more.
     std::uint64_t orphaned = 0;
+    /// The messages without confirms that were waiting when their session was closed.
+    std::uint64_t dropped = 0;
   };
   const Counts& counts() const { return counts_; }
   void count_received(std::uint32_t messages) { counts_.received += messages; }
   void count_orphaned(std::uint64_t messages) { counts_.orphaned += messages; }
+  void count_dropped(std::uint64_t messages) { counts_.dropped += messages; }
   /// Returns the times from receiving a message until its node has stored it.
   const metrics::Histogram& confirm_times() const { return confirm_times_; }
 

@@ -56,17 +56,50 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   queues_.add_retained(session, std::move(received), std::move(options.retained_copies));
 }
 
+Step PublishPath::admit_body(Session& session, AnnouncedPublish& publish, bool is_worker,
+                             RoutingBudget& budget) {
+  if (publish.memory != nullptr) return Step::kDone;
+  PublishLedger& ledger = *session.ledger();
+  const TimePoint now = context_.time.now;
+  const std::optional<Stall> stall = forecast_.find(session, publish.header, publish.bytes, budget);
+  // A publish also waits behind earlier ones of its session, wherever it goes.
+  const bool is_behind =
+      ledger.is_waiting(now) &&
+      (!ledger.has_room(1, 0, 0) || queues_.has_batch_before(session.id(), ledger.admitted_end()));
+  if (!stall && !is_behind) return Step::kDone;
+  const std::uint64_t bytes = publish.bytes > 0 ? publish.bytes : context_.limits.max_message_bytes;
+  publish.memory = waiting_.reserve(session.identity().vhost, bytes, is_worker);
+  if (publish.memory != nullptr) return Step::kDone;
+  if (!stall) return Step::kRetryLater;
+  session.wake();
+  ledger.on_blockable_publish();
+  ledger.report_throttle(stall->throttle, now);
+  report_stall(ledger, stall->plan.action, now);
+  if (!std::exchange(publish.has_sent_blocked, true))
+    confirms_.on_waiting(session.id(), kUnreadBody, stall->reason);
+  return Step::kRetryLater;
+}
+
+void PublishPath::on_body_resumed(const Session& session) {
+  session.ledger()->end_wait_if_idle();
+  confirms_.on_resumed(session.id(), kUnreadBody);
+}
+
 PublishWait PublishPath::advance(IncomingBatch& incoming) {
   using Phase = IncomingBatch::Phase;
   if (incoming.phase == Phase::kNew) {
     quota_.release_if_freed(incoming.session.identity().vhost);
     const PublishWait cause = incoming.deferred_for;
-    if (cause == PublishWait::kCatalog && router_.awaits_catalog(incoming.received)) {
-      if (incoming.received.when_stalled == WhenStalled::kBlock && router_.has_lost_catalog())
-        incoming.session.ledger()->report_blocked(context_.time.now);
-      return cause;
+    if (cause != PublishWait::kNone) {
+      const std::optional<StallAction> action =
+          cause == PublishWait::kCatalog
+              ? router_.catalog_stall(incoming.received.when_stalled, incoming.received.time)
+              : quota_.space_stall(incoming);
+      if (action == StallAction::kWait || action == StallAction::kBlock) {
+        report_stall(*incoming.session.ledger(), *action, context_.time.now);
+        return cause;
+      }
     }
-    if (cause == PublishWait::kQuota && quota_.awaits_space(incoming)) return cause;
     if (context_.budget.exhausted()) return PublishWait::kCpuTime;
   }
   if (incoming.phase != Phase::kSubmitting) {
@@ -97,9 +130,11 @@ bool PublishPath::is_publishing(const Session& session, const v1::QueueDefinitio
 
 void PublishPath::end_session(Session& session) {
   if (const PublishLedger& ledger = *session.ledger();
-      ledger.may_block() && ledger.unconfirmed() > 0 &&
-      is_blocking(ledger.throttle(context_.time.now)))
-    quota_.log_dropped(session, ledger.unconfirmed(), session.end_reason());
+      ledger.may_block() && ledger.unanswered() > 0 &&
+      (session.has_left() || is_blocking(ledger.throttle(context_.time.now)))) {
+    confirms_.count_dropped(ledger.unanswered());
+    quota_.log_dropped(session, ledger.unanswered(), session.end_reason());
+  }
   stats_.end_session(session);
   session.ledger()->close();
   queues_.forget(session);

@@ -21,13 +21,6 @@ bool is_brief(PublishWait wait) {
   return wait == PublishWait::kCpuTime || wait == PublishWait::kMemory;
 }
 
-v1::ThrottleReason throttle_reason_of(PublishWait wait) {
-  if (wait == PublishWait::kCatalog) return v1::THROTTLE_CATALOG_UNAVAILABLE;
-  if (wait == PublishWait::kQuota) return v1::THROTTLE_VHOST_QUOTA;
-  // Waiting for a copy is part of every retained publish, and no sign of overload.
-  return is_brief(wait) ? v1::THROTTLE_ROUTING : v1::THROTTLE_NONE;
-}
-
 }  // namespace
 
 bool PublishQueues::Entry::may_overtake(PublishWait wait) const {
@@ -91,6 +84,15 @@ bool PublishQueues::has_batch_before(SessionId session, std::uint64_t end_seq) c
     if (!entry.may_overtake(PublishWait::kOrder)) return entry.batch->received.first_seq < end_seq;
   }
   return false;
+}
+
+bool PublishQueues::any_batch(SessionId session,
+                              const std::function<bool(const IncomingBatch&)>& matches) const {
+  const auto found = queues_.find(session);
+  return found != queues_.end() &&
+         std::ranges::any_of(found->second.entries, [&](const Entry& entry) {
+           return entry.batch != nullptr && matches(*entry.batch);
+         });
 }
 
 bool PublishQueues::defers_operations(const Session& session) const {
@@ -214,16 +216,17 @@ void PublishQueues::set_wait(Queue& queue, PublishWait wait) {
   const Session& session = queue.session;
   PublishLedger& ledger = *session.ledger();
   queue.wait = wait;
-  ledger.set_queue_reason(throttle_reason_of(wait));
+  // Waiting for a copy is part of every retained publish, and no sign of overload.
+  ledger.set_queue_reason(is_brief(wait) ? v1::THROTTLE_ROUTING : v1::THROTTLE_NONE);
   if (wait == PublishWait::kCpuTime) turns_.push(session.identity().vhost, session.id());
   if (wait == PublishWait::kMemory) awaiting_memory_.push_back(session.id());
   if (wait != PublishWait::kCatalog && wait != PublishWait::kQuota) return;
-  if (may_be_held(queue.entries.front().batch->received.when_stalled))
-    return ledger.set_queue_reason(v1::THROTTLE_NONE);
-  if (wait == PublishWait::kQuota) ledger.report_blocked(context_.time.now);
-  ledger.report_throttle(throttle_reason_of(wait), context_.time.now);
+  const IncomingBatch& head = *queue.entries.front().batch;
+  if (may_be_held(head.received.when_stalled)) return;
+  ledger.set_queue_reason(head.defer_throttle->reason());
+  ledger.report_throttle(*head.defer_throttle, context_.time.now);
   if (!std::exchange(queue.has_sent_blocked, true))
-    confirms_.on_waiting(session.id(), kCatalogShard, queue.entries.front().batch->defer_reason);
+    confirms_.on_waiting(session.id(), kCatalogShard, head.defer_reason);
 }
 
 }  // namespace segue::router

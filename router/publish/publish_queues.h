@@ -43,6 +43,8 @@ class PublishQueues {
 
   /// Returns true if the session's queue has a batch that begins before `end_seq`.
   bool has_batch_before(SessionId session, std::uint64_t end_seq) const;
+  /// Returns true if one of the batches in the session's queue `matches`.
+  bool any_batch(SessionId session, const std::function<bool(const IncomingBatch&)>& matches) const;
   /// Returns true if the session's requests and settles must be passed to defer().
   bool defers_operations(const Session& session) const;
   /// Queues a request or a settle. Its `bytes` count as the session's memory.

@@ -3,8 +3,10 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 
+#include "router/catalog/stopped_queues.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/publish/incoming_batch.h"
 #include "router/publish/partition_router.h"
@@ -12,29 +14,43 @@
 
 namespace segue::router {
 
-/// Applies the max_bytes of virtual hosts to publishes. A message that does not fit is rejected,
-/// deferred or held (see WhenStalled). Not thread-safe.
+/// Applies the max_bytes of virtual hosts, and the allowances of StoppedQueues, to publishes. A
+/// message that does not fit is rejected, deferred or held (see decide_stall()). Not thread-safe.
 class PublishQuota {
  public:
-  PublishQuota(const PublishContext& context, VhostUsage& usage, HeldPublishes& held,
-               PartitionRouter& partitions, InflightPublishes::Listener& listener)
+  PublishQuota(const PublishContext& context, VhostUsage& usage, StoppedQueues& stopped,
+               HeldPublishes& held, PartitionRouter& partitions,
+               InflightPublishes::Listener& listener)
       : context_(context),
         usage_(usage),
+        stopped_(stopped),
         held_(held),
         partitions_(partitions),
         listener_(listener) {}
 
   const VhostUsage& usage() const { return usage_; }
-  /// Returns the rejection of a routed message if its virtual host is full, or else null. Sets
-  /// `incoming.is_held` instead, if the batch may be held.
+  const StoppedQueues& stopped() const { return stopped_; }
+  /// Returns the rejection of a routed message if its virtual host is full or one of its queues is
+  /// stopped, or else null. Also returns null if the message will be held instead.
   std::shared_ptr<const Route> refusal_of(IncomingBatch& incoming, const v1::MessageHeader& header,
                                           const Route& route) const;
   /// Reserves space for a routed batch, and marks or defers the messages that do not fit.
   void apply(IncomingBatch& incoming);
-  /// Returns true if a batch that apply() has deferred must go on waiting.
-  bool awaits_space(const IncomingBatch& incoming) const;
-  /// Takes a part of a batch that `is_held`. Rejects it if HeldPublishes has no room.
-  void hold(std::unique_ptr<PendingPublish> publish);
+  /// Returns what happens to a batch that apply() has deferred, and updates its `defer_throttle`.
+  /// Returns nullopt if the batch may be routed again.
+  std::optional<StallAction> space_stall(IncomingBatch& incoming) const;
+  /// Returns why StoppedQueues keeps publishes out of `queue`.
+  StallCause cause_for(QueueId queue) const {
+    return stopped_.has_allowance(queue) ? StallCause::kAllowance : StallCause::kBacklog;
+  }
+  /// Returns true if the virtual host is full, or has no room at present for `all_copies` bytes.
+  bool lacks_space(const std::string& vhost, std::uint64_t all_copies) const;
+  /// Returns true if the parts of the batch must go through submit().
+  bool applies_to(const IncomingBatch& incoming) const {
+    return incoming.is_held || !stopped_.empty() || !held_parts_.empty();
+  }
+  /// Holds a part of the batch if it must wait for space, or else passes it to PartitionRouter.
+  void submit(const IncomingBatch& incoming, std::unique_ptr<PendingPublish> publish);
   /// Submits the virtual host's held publishes if it has just stopped being full. Call it before a
   /// new batch is routed, so that an older retained message cannot replace a newer one.
   void release_if_freed(const std::string& vhost);
@@ -53,14 +69,20 @@ class PublishQuota {
     bool was_full = false;
   };
 
+  StallAction action_for(const IncomingBatch& incoming, StallCause cause) const;
+  void reserve_space(IncomingBatch& incoming);
+  /// Rejects the part if HeldPublishes has no room.
+  void hold(std::unique_ptr<PendingPublish> publish);
+  void forward(std::unique_ptr<PendingPublish> publish);
   void release(const std::string& vhost, HeldParts& held);
   /// Returns true if the message removes a key from a last-value queue, and so frees space.
   bool only_removes_key(const v1::Properties& properties, const Route& route) const;
-  /// Defers the messages from the first one on for which the virtual host has no space.
+  /// Defers the messages from the first one on for which there is no space.
   void defer_over_quota(IncomingBatch& incoming);
 
   const PublishContext& context_;
   VhostUsage& usage_;
+  StoppedQueues& stopped_;
   HeldPublishes& held_;
   PartitionRouter& partitions_;
   InflightPublishes::Listener& listener_;

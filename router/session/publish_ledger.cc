@@ -57,10 +57,12 @@ bool PublishLedger::has_room(std::uint32_t count, std::uint64_t cost,
 
 void PublishLedger::report_throttle(v1::ThrottleReason reason, TimePoint now,
                                     const std::string& node) {
-  if (reason == v1::THROTTLE_NONE || (reason < throttle_.reason() && now < throttled_until_))
-    return;
-  throttle_.set_reason(reason);
-  throttle_.set_node(node);
+  if (reason != v1::THROTTLE_NONE) report_throttle(make_throttle(reason, node), now);
+}
+
+void PublishLedger::report_throttle(const v1::Throttle& throttle, TimePoint now) {
+  if (throttle.reason() < throttle_.reason() && now < throttled_until_) return;
+  throttle_ = throttle;
   throttled_until_ = now + std::chrono::seconds(1);  // as long as RabbitMQ shows the state "flow"
 }
 
@@ -87,6 +89,7 @@ void PublishLedger::refund(std::uint64_t first_seq, std::uint64_t last_seq, std:
   SEGUE_CHECK(last_seq - first_seq < unconfirmed_);
   unconfirmed_ -= last_seq - first_seq + 1;
   granted_bytes_ += cost;
+  end_wait_if_idle();
   SEGUE_CHECK(granted_bytes_ <= options_.credit_bytes + published_bytes_);
 }
 
@@ -102,6 +105,10 @@ void PublishLedger::append(std::vector<NumberRange>& ranges, std::uint64_t first
 void PublishLedger::confirm(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost,
                             v1::Durability durability) {
   refund(first_seq, last_seq, cost);
+  // The first window is small if the router has many sessions, even if they all wait. So it doubles
+  // with each round trip. A session that may block reads its window here, and needs no frame.
+  if (has_first_window_ && may_block_ && options_.window_bytes != 0)
+    options_.window_bytes = std::min(options_.window_bytes + cost, options_.credit_bytes);
   durability_ = std::max(durability_, durability);
   append(confirmed_, first_seq, last_seq);
 }

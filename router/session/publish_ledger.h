@@ -129,22 +129,30 @@ class PublishLedger {
   /// Returns the number of messages admitted since the session began.
   std::uint64_t published() const { return published_; }
   std::uint64_t unconfirmed() const { return unconfirmed_; }
+  /// Returns those messages, plus the ones that were read but wait for credit.
+  std::uint64_t unanswered() const { return unconfirmed_ + received_end() - next_seq_; }
   std::uint64_t granted_bytes() const { return granted_bytes_; }
   /// Sets the publish window, and the limit that determines it. Returns true if the client observes
   /// a window, and must be sent the new size.
   bool set_window(std::uint64_t bytes, v1::ThrottleReason reason) {
     window_reason_ = reason;
+    has_first_window_ = false;
     return options_.window_bytes != 0 && std::exchange(options_.window_bytes, bytes) != bytes;
   }
 
   /// Records that `reason` limits the session at this moment. A lasting limit must be reported
   /// several times per second. `node` names the node concerned, if any.
   void report_throttle(v1::ThrottleReason reason, TimePoint now, const std::string& node = {});
+  void report_throttle(const v1::Throttle& throttle, TimePoint now);
   /// Returns the highest reason that was reported within the last second, or that applies now.
   v1::Throttle throttle(TimePoint now) const;
   /// Returns the reason that the ledger's own counters show at this moment.
   v1::ThrottleReason current_limit() const;
 
+  /// Records that a publish is stalled (see StallCause). A lasting wait must be reported several
+  /// times per second.
+  void report_waiting(TimePoint now) { waiting_until_ = now + std::chrono::seconds(1); }
+  bool is_waiting(TimePoint now) const { return now < waiting_until_; }
   /// Records that a publish waits at a point at which one with a confirm is rejected (see
   /// WhenStalled::kBlock). A lasting wait must be reported several times per second.
   void report_blocked(TimePoint now) {
@@ -152,6 +160,11 @@ class PublishLedger {
     blocked_until_ = now + std::chrono::seconds(1);
   }
   bool is_blocked(TimePoint now) const { return now < blocked_until_; }
+  /// Ends the wait and the block at once if nothing is unconfirmed. Otherwise the next publishes
+  /// would count as waiting for another second, and MemoryGovernor would not slow them down.
+  void end_wait_if_idle() {
+    if (unconfirmed_ == 0) waiting_until_ = blocked_until_ = {};
+  }
   /// Returns when the current block began. Requires is_blocked().
   TimePoint blocked_since() const { return blocked_since_; }
 
@@ -191,10 +204,13 @@ class PublishLedger {
   bool detect_pipelining(const Node* node, TimePoint now) {
     return pipelining_.on_publish(node, has_pending_batches(), now);
   }
-  /// Returns true if any held batch waits in PublishQuota.
-  bool has_batches_held_for_space() const { return held_for_space_ > 0; }
-  void add_batch_held_for_space() { ++held_for_space_; }
-  void remove_batch_held_for_space() { SEGUE_CHECK(held_for_space_-- > 0); }
+  /// Returns true if any held batch for the shard waits in PublishQuota.
+  bool has_batches_held_for_space(ShardId shard) const { return held_for_space_.contains(shard); }
+  void add_batch_held_for_space(ShardId shard) { ++held_for_space_[shard]; }
+  void remove_batch_held_for_space(ShardId shard) {
+    SEGUE_CHECK(has_batches_held_for_space(shard));
+    if (--held_for_space_[shard] == 0) held_for_space_.erase(shard);
+  }
 
   /// Remembers the first rejection by each shard, for Options::resends_in_order.
   void keep_rejection(ShardId shard, const v1::Error& error) {
@@ -208,7 +224,7 @@ class PublishLedger {
 
   /// Records why the head of the session's queue in PublishQueues waits.
   void set_queue_reason(v1::ThrottleReason reason) { queue_reason_ = reason; }
-  /// While that queue waits for space in the virtual host, returns when it last made progress.
+  /// While that queue waits for space, returns when it last made progress.
   std::optional<TimePoint> full_since() const { return full_since_; }
   void on_vhost_full(TimePoint now) { full_since_ = full_since_.value_or(now); }
   void on_queue_progress() { full_since_.reset(); }
@@ -236,12 +252,13 @@ class PublishLedger {
   v1::Durability durability_ = v1::DURABILITY_UNSPECIFIED;
   v1::Throttle throttle_;
   TimePoint throttled_until_{};
+  TimePoint waiting_until_{};
   TimePoint blocked_since_{};
   TimePoint blocked_until_{};
   std::uint64_t recent_bytes_ = 0;
   TimePoint bulk_at_{};
   std::size_t pending_batches_ = 0;
-  std::size_t held_for_space_ = 0;
+  std::map<ShardId, std::size_t> held_for_space_;
   PipeliningDetector pipelining_;
   std::map<ShardId, v1::Error> lasting_rejections_;
   std::optional<TimePoint> full_since_;
@@ -249,6 +266,7 @@ class PublishLedger {
   v1::ThrottleReason queue_reason_ = v1::THROTTLE_NONE;
   bool has_scheduled_flush_ = false;
   bool may_block_ = false;
+  bool has_first_window_ = true;  // until set_window()
 };
 
 }  // namespace segue::router

@@ -164,6 +164,14 @@ class Session {
   /// Valid while PublishLedger::is_blocked(). The connection keeps it up to date.
   Blockage& blockage() { return blockage_; }
 
+  /// Returns true if the client has gone, and the session only remains to store its publishes. See
+  /// SessionTable::set_left().
+  bool has_left() const { return has_left_; }
+  void set_left() { has_left_ = true; }
+  /// Returns false once such a session has given up its exclusive queues.
+  bool owns_queues() const { return owns_queues_; }
+  void disown_queues() { owns_queues_ = false; }
+
   /// Marks the session as ended. The client will receive a Close frame.
   void close(Status reason) { end(std::move(reason), true); }
   void close(Code code, std::string text) { close(Status(code, std::move(text))); }
@@ -219,6 +227,8 @@ class Session {
   std::uint64_t delivered_ = 0;
   TimePoint consumed_at_{};
   Blockage blockage_;
+  bool has_left_ = false;
+  bool owns_queues_ = true;
   bool logged_ = false;
   bool ended_ = false;
   bool interrupted_ = false;

@@ -41,6 +41,34 @@ void SessionTable::register_producer(Session& session, const std::string& produc
   session.set_producer(producer_id, next_producer_epoch(wall_ms));
 }
 
+void SessionTable::set_left(Session& session) {
+  uncount(session);
+  session.set_left();
+  session.wake();
+}
+
+void SessionTable::uncount(const Session& session) {
+  const Session::Identity& identity = session.identity();
+  if (!session.open() || identity.management || session.has_left()) return;
+  if (--count_of_vhost_[identity.vhost] == 0) count_of_vhost_.erase(identity.vhost);
+  const std::string user(session.principal().key());
+  Count& of_user = count_of_user_[user];
+  for (Count* const count : {&count_, &of_user}) {
+    --count->all;
+    if (!session.dialect().lightweight) --count->regular;
+  }
+  if (of_user.all == 0) count_of_user_.erase(user);
+  const auto tokens = channel_tokens_.find(user);
+  if (tokens == channel_tokens_.end()) return;
+  tokens->second.erase(session.id());
+  if (tokens->second.empty()) channel_tokens_.erase(tokens);
+}
+
+bool SessionTable::owns_queues(SessionId id) const {
+  const auto found = by_id_.find(id);
+  return found != by_id_.end() && found->second->owns_queues();
+}
+
 void SessionTable::remove(SessionId id) {
   const auto found = by_id_.find(id);
   if (found == by_id_.end()) return;
@@ -51,18 +79,7 @@ void SessionTable::remove(SessionId id) {
   if (producer != by_producer_.end() && producer->second == found->second.get()) {
     by_producer_.erase(producer);
   }
-  if (const Session& session = *found->second; session.open() && !identity.management) {
-    if (--count_of_vhost_[identity.vhost] == 0) count_of_vhost_.erase(identity.vhost);
-    Count& of_user = count_of_user_[session.principal().key()];
-    for (Count* const count : {&count_, &of_user}) {
-      --count->all;
-      if (!session.dialect().lightweight) --count->regular;
-    }
-    if (of_user.all == 0) {
-      count_of_user_.erase(session.principal().key());
-      channel_tokens_.erase(session.principal().key());
-    }
-  }
+  uncount(*found->second);
   found->second->wake();
   active_.erase(id);
   by_id_.erase(found);
@@ -73,16 +90,20 @@ SessionTable::Count SessionTable::count_of(std::string_view user) const {
   return found == count_of_user_.end() ? Count() : found->second;
 }
 
-std::shared_ptr<const void> SessionTable::add_channel(const std::string& user) {
-  std::shared_ptr<const void>& token = channel_tokens_[user];
+std::shared_ptr<const void> SessionTable::add_channel(const Session& session) {
+  if (session.has_left()) return std::make_shared<char>();
+  std::shared_ptr<const void>& token = channel_tokens_[session.principal().key()][session.id()];
   if (token == nullptr) token = std::make_shared<char>();
   return token;
 }
 
 std::size_t SessionTable::channel_count_of(std::string_view user) const {
   const auto found = channel_tokens_.find(user);
-  return found == channel_tokens_.end() ? 0
-                                        : static_cast<std::size_t>(found->second.use_count() - 1);
+  if (found == channel_tokens_.end()) return 0;
+  std::size_t count = 0;
+  for (const auto& [id, token] : found->second)
+    count += static_cast<std::size_t>(token.use_count() - 1);
+  return count;
 }
 
 std::size_t SessionTable::size(std::string_view vhost) const {

@@ -32,19 +32,24 @@ class SessionTable {
   void open(Session& session);
   /// Assigns `producer_id` to the session. Requires that no other session holds that id.
   void register_producer(Session& session, const std::string& producer_id, std::int64_t wall_ms);
+  /// Records that the client has gone. The session and its channels count towards no limit any
+  /// more.
+  void set_left(Session& session);
   void remove(SessionId id);
 
   Session* find(SessionId id);
   Session* find_producer(std::string_view producer_id);
 
   bool contains(SessionId id) const { return by_id_.contains(id); }
+  /// Returns true if the session exists, and has not given up its exclusive queues.
+  bool owns_queues(SessionId id) const;
   std::size_t size() const { return by_id_.size(); }
   std::size_t open_count() const { return count_.all; }
   Count count() const { return count_; }
   Count count_of(std::string_view user) const;
   /// Returns a token that counts as one of the user's channels for as long as it exists. Requires
-  /// that the user has an open session.
-  std::shared_ptr<const void> add_channel(const std::string& user);
+  /// an open session.
+  std::shared_ptr<const void> add_channel(const Session& session);
   std::size_t channel_count_of(std::string_view user) const;
   /// Returns the number of open sessions in the virtual host.
   std::size_t size(std::string_view vhost) const;
@@ -69,6 +74,8 @@ class SessionTable {
   /// their clocks agree.
   std::uint64_t next_producer_epoch(std::int64_t wall_ms);
 
+  void uncount(const Session& session);
+
   MemoryAccount shared_bodies_;
   std::uint64_t next_id_;
   std::uint64_t last_producer_epoch_ = 0;
@@ -78,8 +85,9 @@ class SessionTable {
   std::unordered_map<std::string, Session*> by_producer_;
   std::map<std::string, std::size_t, std::less<>> count_of_vhost_;
   std::map<std::string, Count, std::less<>> count_of_user_;
-  /// Each open channel holds a copy of its user's token.
-  std::map<std::string, std::shared_ptr<const void>, std::less<>> channel_tokens_;
+  /// By user. Each open channel holds a copy of its session's token.
+  std::map<std::string, std::map<SessionId, std::shared_ptr<const void>>, std::less<>>
+      channel_tokens_;
   Count count_;
 };
 

@@ -81,5 +81,28 @@ TEST_F(OverloadPolicyTest, ABlockedConnectionHasTheTimeoutToSettleItsDeliveries)
             (Closed{{2, Reason::kCannotSettle}, {3, Reason::kAbandoned}, {5, Reason::kAbandoned}}));
 }
 
+TEST_F(OverloadPolicyTest, TheLimitOnBlockedBytesSparesASessionThatHoldsLittle) {
+  for (const int age : {9, 8}) add_blocked("/", 1000, age);
+  add_blocked("/", 10, 1);
+  limits_.blocked_bytes = 1500;
+  EXPECT_EQ(closed(), (Closed{{2, Reason::kTooManyBlocked}}));
+}
+
+TEST_F(OverloadPolicyTest, AHeldSessionCountsTowardsNoLimit) {
+  using enum SessionLoad::Client;
+  SessionLoad& held = add_blocked("/", 0, 600);
+  held.blockage = {.is_abandoned = true};
+  held.client = kLeftAndHeld;
+  add_blocked("/", 100, 1);
+  add_blocked("/", 100, 2).client = kLeft;
+  add("/", 100).client = kLeft;
+  limits_.blocked_sessions = 2;
+  EXPECT_EQ(closed(), Closed());
+  limits_.blocked_sessions = 1;
+  EXPECT_EQ(closed(), (Closed{{4, Reason::kAbandoned}}));
+  limits_.blocked_bytes = 100;
+  EXPECT_EQ(closed(), (Closed{{3, Reason::kTooManyBlocked}}));
+}
+
 }  // namespace
 }  // namespace segue::router

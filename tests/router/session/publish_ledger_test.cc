@@ -76,5 +76,20 @@ TEST(PublishLedger, MergesOutOfOrderResults) {
   EXPECT_EQ(ledger.unconfirmed(), 0u);
 }
 
+TEST(PublishLedgerWindowTest, TheFirstWindowOfAPublisherWithoutConfirmsGrowsUntilItIsSet) {
+  PublishLedger::Options options;
+  options.credit_bytes = options.max_batch_bytes = 1000;
+  options.max_unconfirmed = 10;
+  options.window_bytes = 100;
+  PublishLedger ledger(options);
+  ledger.on_blockable_publish();
+  ASSERT_TRUE(ledger.admit(1, 2, 200, 0).is_ok());
+  ledger.confirm(1, 1, 100, v1::DURABILITY_SYNC);
+  EXPECT_EQ(ledger.options().window_bytes, 200u);
+  ledger.set_window(64, v1::THROTTLE_ROUTER_MEMORY);
+  ledger.confirm(2, 2, 100, v1::DURABILITY_SYNC);
+  EXPECT_EQ(ledger.options().window_bytes, 64u);
+}
+
 }  // namespace
 }  // namespace segue::router
