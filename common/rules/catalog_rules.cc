@@ -334,6 +334,7 @@ Status check_nesting(const v1::CatalogOperation& operation) {
 CatalogDecision CatalogRules::decide(const CatalogState& state,
                                      const v1::CatalogOperation& operation, CatalogLimits limits) {
   if (limits.memory_shortage.empty()) limits.memory_shortage = operation.memory_shortage();
+  if (!operation.asker().router_id().empty()) refusing_ = operation.refusing_nodes();
   CatalogDecision decision;
   decision.status = dispatch(state, operation, decision);
   for (v1::CatalogChange& change : decision.changes) {
@@ -398,11 +399,11 @@ Status CatalogRules::dispatch(const CatalogState& state, const v1::CatalogOperat
     case v1::CatalogOperation::kSwapPlacement:
       return decide_swap_placement(state, operation.swap_placement(), decision);
     case v1::CatalogOperation::kChangeCluster:
-      return decide_change_cluster(state, operation.change_cluster(), decision);
+      return decide_change_cluster(state, operation.change_cluster(), refusing_, decision);
     case v1::CatalogOperation::kRouterGone:
       return remove_gone_router(state, operation.router_gone(), decision.changes);
     case v1::CatalogOperation::kPartition:
-      decide_partition(state, operation.partition(), decision);
+      decide_partition(state, operation.partition(), refusing_, decision);
       return {};
     case v1::CatalogOperation::kBarrier:
       return {};
@@ -463,7 +464,7 @@ Status CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQ
   wanted.clear_partitions();
   wanted.clear_partition_of();
   wanted.clear_had_exclusive_consumer();
-  decision.matching_work = add_first_partitions(state, wanted);
+  decision.matching_work = add_first_partitions(state, refusing_, wanted);
   if (wanted.exclusive()) *wanted.mutable_owner() = asker;
   decision.created = true;
   decision.queue = wanted;

@@ -8,6 +8,7 @@
 #include "common/base/status.h"
 #include "common/catalog/catalog_state.h"
 #include "common/rules/quota_rules.h"
+#include "common/rules/refusing_nodes.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue {
@@ -57,6 +58,9 @@ class CatalogRules {
                           const v1::DeclareQueueOp& operation, CatalogDecision& decision);
 
   Random& random_;
+  /// From the latest operation of a client. A node's request for a resize has no list of its own,
+  /// but usually follows a declare or a policy that had one.
+  RefusingNodes refusing_;
 };
 
 /// Returns PRECONDITION_FAILED if the operation's tables and arrays are nested so deeply that a

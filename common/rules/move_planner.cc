@@ -23,6 +23,10 @@ MovePlanner::MovePlanner(std::vector<Shard> shards,
   for (std::uint32_t shard = 0; shard < shards_.size(); ++shard) add_load(shard);
 }
 
+void MovePlanner::avoid(const std::string& node) {
+  if (const auto found = loads_.find(node); found != loads_.end()) found->second.is_avoided = true;
+}
+
 void MovePlanner::add_load(std::uint32_t shard) {
   const Shard& planned = shards_[shard];
   const auto found = loads_.find(planned.destination);
@@ -62,7 +66,8 @@ void MovePlanner::assign(std::uint32_t shard, const std::string& node) {
 const MovePlanner::Entry* MovePlanner::emptiest_for(std::uint32_t shard) const {
   const Entry* best = nullptr;
   for (const Entry& node : loads_) {
-    const bool emptier = best == nullptr || node.second.rank() < best->second.rank();
+    const bool emptier =
+        best == nullptr || node.second.rank_as_target() < best->second.rank_as_target();
     if (emptier && fits(shard, node.first)) best = &node;
   }
   return best;
@@ -110,14 +115,19 @@ void MovePlanner::balance_counts() {
 
 void MovePlanner::balance_bytes() {
   const auto bytes = [](const Entry& node) { return node.second.bytes; };
+  const auto as_target = [](const Entry& node) {
+    return std::pair(node.second.is_avoided, node.second.bytes);
+  };
   std::uint64_t average = 0;
   for (const Entry& node : loads_) average += bytes(node) / loads_.size();
   const std::uint64_t limit = average + average / 4 + kToleratedExcessBytes;
   for (std::size_t round = 0; round < shards_.size(); ++round) {
     bool improved = false;
     for (const Entry& node : loads_) {
-      if (bytes(node) <= limit) continue;
-      improved |= exchange(node, *std::ranges::min_element(loads_, {}, bytes), bytes(node) - limit);
+      // An exchange also moves a shard to the heavy node, so an avoided node cannot take part.
+      if (bytes(node) <= limit || node.second.is_avoided) continue;
+      const Entry& lightest = *std::ranges::min_element(loads_, {}, as_target);
+      improved |= exchange(node, lightest, bytes(node) - limit);
     }
     if (!improved) return;
   }

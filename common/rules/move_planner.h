@@ -38,6 +38,9 @@ class MovePlanner {
               const std::map<std::string, std::uint64_t>& available_bytes,
               const std::vector<ShardId>& exclusive_queue_shards = {});
 
+  /// Makes `node` the last choice for every shard. Call before planning.
+  void avoid(const std::string& node);
+
   const std::vector<Shard>& shards() const { return shards_; }
   /// Returns the space that remains on `node` after the planned moves to it. Outgoing moves free no
   /// space, because they may run last.
@@ -59,14 +62,17 @@ class MovePlanner {
     std::uint64_t bytes = 0;
     /// The sizes and numbers of the shards destined for the node, smallest first.
     std::set<std::pair<std::uint64_t, std::uint32_t>> shards = {};
+    bool is_avoided = false;
 
     auto rank() const { return std::pair(shards.size(), bytes); }
+    auto rank_as_target() const { return std::pair(is_avoided, rank()); }
   };
   using Entry = std::pair<const std::string, Load>;
 
   void add_load(std::uint32_t shard);
   void remove_load(std::uint32_t shard);
-  /// Returns the node with the fewest shards among those with space for `shard`, or null.
+  /// Returns the node with the fewest shards among those with space for `shard`, or null. Returns
+  /// an avoided node only if there is no other.
   const Entry* emptiest_for(std::uint32_t shard) const;
   /// Returns the shards that `load` should give away first, smallest first.
   std::vector<std::uint32_t> movable_shards(const Load& load) const;

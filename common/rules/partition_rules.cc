@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <bit>
 #include <map>
+#include <numeric>
 #include <string>
 #include <utility>
 #include <vector>
@@ -46,11 +47,17 @@ std::int64_t matching_work(const Policies::Matches& matches) {
 }
 
 /// Puts `count` new open partitions before the other partitions of `queue`, on as many different
-/// nodes and shards as possible. Their ids follow the queue's own and all that `state` has
-/// assigned.
-void add_partitions(const CatalogState& state, std::uint32_t count, v1::QueueDefinition& queue) {
+/// nodes and shards as possible, among those that accept publishes. Their ids follow the queue's
+/// own and all that `state` has assigned.
+void add_partitions(const CatalogState& state, const RefusingNodes& refusing, std::uint32_t count,
+                    v1::QueueDefinition& queue) {
+  std::vector<std::uint32_t> candidates(state.shard_count());
+  std::iota(candidates.begin(), candidates.end(), 0u);
+  avoid_if_possible(candidates, [&](std::uint32_t shard) {
+    return refuses_publishes(state.placements()[shard], refusing);
+  });
   std::map<std::string, std::vector<std::uint32_t>> by_node;
-  for (std::uint32_t shard = 0; shard < state.shard_count(); ++shard) {
+  for (const std::uint32_t shard : candidates) {
     const v1::ShardPlacement& placement = state.placements()[shard];
     by_node[placement.home().empty() ? placement.node() : placement.home()].push_back(shard);
   }
@@ -73,7 +80,8 @@ void add_partitions(const CatalogState& state, std::uint32_t count, v1::QueueDef
 }
 
 /// Returns true if that changed the queue.
-bool resize(const CatalogState& state, std::uint32_t count, v1::QueueDefinition& queue) {
+bool resize(const CatalogState& state, const RefusingNodes& refusing, std::uint32_t count,
+            v1::QueueDefinition& queue) {
   const bool is_valid = std::has_single_bit(count) && count <= kMaxPartitions;
   if (!is_valid || count == partition_count(queue) ||
       std::ranges::any_of(queue.partitions(), is_draining) ||
@@ -96,7 +104,7 @@ bool resize(const CatalogState& state, std::uint32_t count, v1::QueueDefinition&
   }
   while (former.size() > kMaxListedPartitions)
     former.DeleteSubrange(0, static_cast<int>(former[0].count()));
-  add_partitions(state, count, queue);
+  add_partitions(state, refusing, count, queue);
   return true;
 }
 
@@ -141,13 +149,14 @@ bool release_keys(const v1::RemainingKeys& report, v1::QueueDefinition& queue) {
 
 }  // namespace
 
-std::int64_t add_first_partitions(const CatalogState& state, v1::QueueDefinition& queue) {
+std::int64_t add_first_partitions(const CatalogState& state, const RefusingNodes& refusing,
+                                  v1::QueueDefinition& queue) {
   if (forbids_partitions(queue)) return 0;
   const Policies::Matches matches = partition_policies(state.policies(), queue);
   const v1::QueueDefinition effective = with_policies(queue, matches);
   const auto count = static_cast<std::uint32_t>(number_of(effective, kPartitions).value_or(1));
   if (count > 1) {
-    add_partitions(state, count, queue);
+    add_partitions(state, refusing, count, queue);
     queue.set_key_source(text_of(effective, kKeySource));
   }
   return matching_work(matches);
@@ -171,7 +180,7 @@ Status check_exclusive_consumer(const CatalogState& state, const v1::QueueDefini
 }
 
 void decide_partition(const CatalogState& state, const v1::PartitionOp& operation,
-                      CatalogDecision& decision) {
+                      const RefusingNodes& refusing, CatalogDecision& decision) {
   const v1::QueueDefinition* const current = state.find_queue(QueueId(operation.queue_id()));
   if (current == nullptr || current->partition_of() != 0) return;
   decision.entity = current->name();
@@ -188,7 +197,7 @@ void decide_partition(const CatalogState& state, const v1::PartitionOp& operatio
     if (operation.count() > partition_cap(matches).count) return;
   }
   v1::QueueDefinition queue = *current;
-  bool changed = operation.has_count()       ? resize(state, operation.count(), queue)
+  bool changed = operation.has_count()       ? resize(state, refusing, operation.count(), queue)
                  : operation.has_remaining() ? release_keys(operation.remaining(), queue)
                                              : retire(operation, queue);
   // While a resize waits, so does its key source. Otherwise the resize would not know the former

@@ -50,7 +50,8 @@ using Placements = std::vector<v1::ShardPlacement>;
 /// Returns the placement records, including those of the shards that `operation` adds. Each new
 /// shard goes to the running node that has the fewest.
 Result<Placements> placements_after(const CatalogState& state, const MemberMap& members,
-                                    const v1::ChangeClusterOp& operation) {
+                                    const v1::ChangeClusterOp& operation,
+                                    const RefusingNodes& refusing) {
   Placements placements = state.placements();
   const std::uint32_t count = operation.change().shard_count();
   if (count == 0 || count == state.shard_count()) return placements;
@@ -61,9 +62,13 @@ Result<Placements> placements_after(const CatalogState& state, const MemberMap& 
                     "from {} to {}",
                     counted(state.shard_count(), "shard"), state.shard_count(), kMaxShards));
   }
-  std::map<std::string, std::uint32_t> loads;
+  std::vector<std::string> running;
   for (const auto& [node, reports] : operation.reports()) {
-    if (!check_accepts_shards(members, node)) continue;
+    if (check_accepts_shards(members, node)) running.push_back(node);
+  }
+  avoid_if_possible(running, [&](const std::string& node) { return refusing.contains(node); });
+  std::map<std::string, std::uint32_t> loads;
+  for (const std::string& node : running) {
     loads[node] = static_cast<std::uint32_t>(std::ranges::count(placements, node, home_node));
   }
   if (loads.empty()) return Status(Code::kShardUnavailable, kNoReceivers);
@@ -122,15 +127,18 @@ class PlacementChange {
   /// `members` and `placements` already include what the change adds. All arguments must outlive
   /// this object.
   PlacementChange(const CatalogState& state, const MemberMap& members, const Placements& placements,
-                  const v1::ChangeClusterOp& operation)
+                  const v1::ChangeClusterOp& operation, const RefusingNodes& refusing)
       : state_(state),
         members_(members),
         placements_(placements),
         operation_(operation),
         change_(operation.change()),
+        refusing_(refusing),
         receivers_(receiving_nodes(members, operation)),
         planner_(shards_to_plan(placements, operation), receivers_,
-                 state.exclusive_queue_shards()) {}
+                 state.exclusive_queue_shards()) {
+    for (const auto& [node, reason] : refusing) planner_.avoid(node);
+  }
 
   Status plan() {
     SEGUE_RETURN_IF_ERROR(cancel_moves());
@@ -212,6 +220,16 @@ class PlacementChange {
     return is_replicated(record) ? Status() : check_is_up(record.node());
   }
 
+  /// Fails if `target` refuses publishes, unless every node that can receive shards does.
+  Status check_accepts_publishes(std::uint32_t shard, const std::string& target) const {
+    const auto refuses = [this](const auto& node) { return refusing_.contains(node.first); };
+    if (!refusing_.contains(target) || std::ranges::all_of(receivers_, refuses)) return {};
+    return Status(Code::kResourceError,
+                  fmt::format("node {} refuses publishes ({}), so shard {} cannot move there; "
+                              "choose another node, or try again when the alarm has ended",
+                              target, refusing_.at(target), shard));
+  }
+
   Status cancel_moves() {
     for (const std::uint32_t shard : change_.cancel_move()) {
       SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, shard));
@@ -230,7 +248,8 @@ class PlacementChange {
     SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, shard));
     SEGUE_RETURN_IF_ERROR(check_accepts_shards(members_, target));
     const auto& [source, destination, bytes, replicas] = planner_.shards()[shard];
-    if (target != source && target != destination) {
+    const bool is_new = target != source && target != destination;
+    if (is_new) {
       SEGUE_RETURN_IF_ERROR(check_can_leave(shard));
       SEGUE_RETURN_IF_ERROR(check_is_up(target));
     }
@@ -241,6 +260,7 @@ class PlacementChange {
                       "disk space or choose another node",
                       target, shard, human_bytes(bytes), human_bytes(planner_.room_on(target))));
     }
+    if (is_new) SEGUE_RETURN_IF_ERROR(check_accepts_publishes(shard, target));
     planner_.assign(shard, target);
     requested_.insert(shard);
     return {};
@@ -253,9 +273,9 @@ class PlacementChange {
     for (std::uint32_t shard = 0; shard < state_.shard_count(); ++shard) {
       const auto& [source, destination, bytes, replicas] = planner_.shards()[shard];
       if (std::ranges::count(change_.drain(), source) > 0) requested_.insert(shard);
-      // Repeating a drain gives up on targets that have gone down since.
+      // Repeating a drain gives up on targets that have gone down since, or refuse publishes.
       const bool stuck = drains(members_, source) && requested_.contains(shard) &&
-                         !receivers_.contains(destination);
+                         (!receivers_.contains(destination) || refusing_.contains(destination));
       if (!stuck && !drains(members_, destination)) continue;
       planner_.assign(shard, source);
       if (!drains(members_, source)) continue;
@@ -286,6 +306,7 @@ class PlacementChange {
   const Placements& placements_;
   const v1::ChangeClusterOp& operation_;
   const v1::ClusterChange& change_;
+  const RefusingNodes& refusing_;
   const std::map<std::string, std::uint64_t> receivers_;
   MovePlanner planner_;
   // The shards whose moves belong to this change even if they were queued earlier.
@@ -323,10 +344,10 @@ Status decide_swap_placement(const CatalogState& state, const v1::ShardPlacement
 }
 
 Status decide_change_cluster(const CatalogState& state, const v1::ChangeClusterOp& operation,
-                             CatalogDecision& decision) {
+                             const RefusingNodes& refusing, CatalogDecision& decision) {
   SEGUE_ASSIGN_OR_RETURN(members, members_after(state, operation.change()));
-  SEGUE_ASSIGN_OR_RETURN(placements, placements_after(state, members, operation));
-  PlacementChange placement(state, members, placements, operation);
+  SEGUE_ASSIGN_OR_RETURN(placements, placements_after(state, members, operation, refusing));
+  PlacementChange placement(state, members, placements, operation, refusing);
   SEGUE_RETURN_IF_ERROR(placement.plan());
   for (const auto& [id, member] : members) {
     const v1::NodeMember* current = state.find_member(id);

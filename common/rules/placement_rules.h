@@ -3,6 +3,7 @@
 #include "common/base/status.h"
 #include "common/catalog/catalog_state.h"
 #include "common/rules/catalog_rules.h"
+#include "common/rules/refusing_nodes.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue {
@@ -13,8 +14,9 @@ namespace segue {
 Status decide_swap_placement(const CatalogState& state, const v1::ShardPlacement& wanted,
                              CatalogDecision& decision);
 
-/// Validates an operator's change and plans its moves.
+/// Validates an operator's change and plans its moves. The `refusing` nodes receive a shard only if
+/// no other node can.
 Status decide_change_cluster(const CatalogState& state, const v1::ChangeClusterOp& operation,
-                             CatalogDecision& decision);
+                             const RefusingNodes& refusing, CatalogDecision& decision);
 
 }  // namespace segue

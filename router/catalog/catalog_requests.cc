@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/base/sharding.h"
+#include "common/rules/refusing_nodes.h"
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -14,10 +15,10 @@ namespace {
 constexpr int kMaxLinksLost = 3;
 
 /// Keeps the exclusive queues of one router on one shard, so that a broadcast to them crosses one
-/// link. The routers take the nodes in turn, and pass over those that are down.
+/// link. The routers take the nodes in turn, and pass over those that are down or refuse publishes.
 ShardId shard_for_exclusive_queue(const CatalogState& catalog, NodeTable& nodes,
-                                  const std::string& router) {
-  const std::vector<ShardId>& shards = catalog.exclusive_queue_shards();
+                                  const RefusingNodes& refusing, const std::string& router) {
+  std::vector<ShardId> shards = catalog.exclusive_queue_shards();
   if (shards.empty()) return ShardId(0);
   const auto& routers = catalog.routers().endpoints();
   const auto is_earlier = [&](const auto& other) { return other.first < router; };
@@ -25,12 +26,14 @@ ShardId shard_for_exclusive_queue(const CatalogState& catalog, NodeTable& nodes,
       routers.count(router) > 0
           ? static_cast<std::size_t>(std::count_if(routers.begin(), routers.end(), is_earlier))
           : shard_of("", router, kMaxShards).value;
-  for (std::size_t turn = first; turn < first + shards.size(); ++turn) {
-    const ShardId shard = shards[turn % shards.size()];
+  std::ranges::rotate(shards, shards.begin() + static_cast<std::ptrdiff_t>(first % shards.size()));
+  avoid_if_possible(shards, [&](ShardId shard) {
     const Node* const node = nodes.find(catalog.node_of(shard));
-    if (node != nullptr && node->up) return shard;
-  }
-  return shards[first % shards.size()];
+    return node == nullptr || !node->up;
+  });
+  avoid_if_possible(
+      shards, [&](ShardId shard) { return refuses_publishes(catalog.placement(shard), refusing); });
+  return shards.front();
 }
 
 }  // namespace
@@ -54,14 +57,17 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
         "segue status) is down, or its data directory was lost or is an old copy");
     return callback(refused);
   }
+  // The leader measures only itself, so pass on the alarms and shortages of the other processes.
+  RefusingNodes& refusing = *operation.mutable_refusing_nodes();
+  for (const auto& [name, node] : nodes_.all()) {
+    if (!node->up) continue;
+    if (refuses_publishes(node->state)) refusing[name] = node->state.blocked_reason();
+    if (node->state.memory_shortage().empty()) continue;
+    operation.set_memory_shortage("node " + name + ": " + node->state.memory_shortage());
+  }
   if (operation.declare_queue().queue().exclusive()) {
     operation.mutable_declare_queue()->mutable_queue()->set_shard(
-        shard_for_exclusive_queue(catalog_, nodes_, operation.asker().router_id()).value);
-  }
-  // The leader measures only its own memory, so pass on the shortage of any other process.
-  for (const auto& [name, node] : nodes_.all()) {
-    if (!node->up || node->state.memory_shortage().empty()) continue;
-    operation.set_memory_shortage("node " + name + ": " + node->state.memory_shortage());
+        shard_for_exclusive_queue(catalog_, nodes_, refusing, operation.asker().router_id()).value);
   }
   Node* const leader = tracker_.leader();
   const bool is_next = pending_.empty() || pending_.rbegin()->second.sent_to == leader;

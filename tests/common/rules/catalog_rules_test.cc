@@ -96,6 +96,38 @@ TEST_F(QueuePlacementTest, ARouterChoosesTheShardOnlyOfAnExclusiveQueue) {
   EXPECT_LT(shard_of_new_queue(/*exclusive=*/true, 8), 8u);
 }
 
+TEST_F(QueuePlacementTest, NewPartitionsAvoidTheNodesThatRefusePublishes) {
+  const auto nodes_of = [this](const std::string& queue) {
+    std::set<std::string> nodes;
+    for (const v1::Partition& partition : state_.find_queue("/", queue)->partitions()) {
+      if (partition.state() == v1::Partition::STATE_OPEN)
+        nodes.insert(state_.placements()[partition.shard()].node());
+    }
+    return nodes;
+  };
+  const auto declare = [&](const std::string& queue, const std::set<std::string>& refusing) {
+    v1::CatalogOperation operation = declare_queue(queue);
+    *operation.mutable_asker() = owner("r1", 1, 1);
+    for (const std::string& node : refusing) (*operation.mutable_refusing_nodes())[node] = "disk";
+    (*operation.mutable_declare_queue()->mutable_queue()->mutable_arguments())["x-partitions"]
+        .set_int_value(4);
+    return run(operation).queue.id();
+  };
+  declare("all", {"a", "b"});
+  EXPECT_EQ(nodes_of("all"), (std::set<std::string>{"a", "b"}));
+  const std::uint64_t id = declare("one", {"a"});
+  EXPECT_EQ(nodes_of("one"), std::set<std::string>{"b"});
+
+  v1::CatalogOperation resize;
+  resize.mutable_partition()->set_queue_id(id);
+  resize.mutable_partition()->set_count(8);
+  ASSERT_EQ(run(resize).changes.size(), 1u);
+  EXPECT_EQ(nodes_of("one"), std::set<std::string>{"b"});
+
+  declare("none", {});
+  EXPECT_EQ(nodes_of("none"), (std::set<std::string>{"a", "b"}));
+}
+
 TEST_F(QueuePlacementTest, ExclusiveQueuesFollowMovesButNotFailovers) {
   place(3, "b", /*leader=*/"a");
   EXPECT_EQ(exclusive_queue_shards(), (std::set<std::uint32_t>{0, 3}));

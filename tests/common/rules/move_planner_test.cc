@@ -21,6 +21,7 @@ class MovePlannerTest : public testing::Test {
   /// Balances the nodes, carries out the moves and returns them.
   Moves balance() {
     MovePlanner planner(shards_, available_);
+    planner.avoid(avoided_);
     planner.balance();
     shards_ = planner.shards();
     Moves moves;
@@ -33,6 +34,7 @@ class MovePlannerTest : public testing::Test {
 
   std::vector<MovePlanner::Shard> shards_;
   std::map<std::string, std::uint64_t> available_;
+  std::string avoided_;
 };
 
 TEST_F(MovePlannerTest, FillsANewNodeWithTheSmallestShards) {
@@ -59,6 +61,24 @@ TEST_F(MovePlannerTest, ExchangesShardsWhenOnlyTheBytesAreUneven) {
   add_node("a", {1000, 900});
   add_node("b", {5, 1});
   EXPECT_EQ(balance(), (Moves{{1, "b"}, {3, "a"}}));
+}
+
+TEST_F(MovePlannerTest, GivesNoShardToAnAvoidedNodeEvenIfItHasAReplica) {
+  add_node("a", {1, 2, 3, 4});
+  add_node("b", {});
+  add_node("c", {5, 6});
+  for (MovePlanner::Shard& shard : shards_) shard.replicas = {"a", "b", "c"};
+  avoided_ = "b";
+  EXPECT_EQ(balance(), (Moves{{0, "c"}}));
+}
+
+TEST_F(MovePlannerTest, ExchangesNoShardsWithAnAvoidedNode) {
+  add_node("a", {1000, 900});
+  add_node("b", {5, 1});
+  for (const char* node : {"a", "b"}) {
+    avoided_ = node;
+    EXPECT_EQ(balance(), Moves{});
+  }
 }
 
 TEST_F(MovePlannerTest, LeavesAnImbalanceThatNoMoveImproves) {

@@ -4,6 +4,7 @@
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <string>
 
 namespace segue {
@@ -48,7 +49,7 @@ class PlacementRulesTest : public testing::Test {
   Status change(const std::string& text) {
     decision_ = CatalogDecision();
     *operation_.mutable_change() = parse<v1::ClusterChange>(text);
-    return commit(decide_change_cluster(state_, operation_, decision_));
+    return commit(decide_change_cluster(state_, operation_, refusing_, decision_));
   }
   Status swap(const std::string& text) {
     decision_ = CatalogDecision();
@@ -71,6 +72,7 @@ class PlacementRulesTest : public testing::Test {
 
   CatalogState state_;
   v1::ChangeClusterOp operation_;
+  RefusingNodes refusing_;
   CatalogDecision decision_;
 };
 
@@ -120,6 +122,37 @@ TEST_F(PlacementRulesTest, ARepeatedDrainReplacesATargetThatIsDown) {
   operation_.mutable_reports()->erase("n2");
   ASSERT_TRUE(change("drain: 'n1'"));
   EXPECT_EQ(targets(), "3--3--");
+}
+
+TEST_F(PlacementRulesTest, ADrainUsesARefusingNodeOnlyIfNoOtherHasSpace) {
+  refusing_["n2"] = "memory";
+  reports("n3").set_available_bytes(150);
+  ASSERT_TRUE(change("drain: 'n1'"));
+  EXPECT_EQ(targets(), "3--2--");
+  reports("n3").set_available_bytes(1000);
+  ASSERT_TRUE(change("drain: 'n1'"));
+  EXPECT_EQ(targets(), "3--3--");
+}
+
+TEST_F(PlacementRulesTest, ARebalanceAndAddedShardsAvoidARefusingNode) {
+  refusing_["n2"] = "memory";
+  ASSERT_TRUE(change("shard_count: 12 rebalance: true"));
+  EXPECT_EQ(targets(), "------------");
+  EXPECT_EQ(std::ranges::count(state_.placements(), "n2", &v1::ShardPlacement::node), 2);
+  refusing_.clear();
+  ASSERT_TRUE(change("rebalance: true"));
+  EXPECT_EQ(std::ranges::count(targets(), '2'), 2);
+}
+
+TEST_F(PlacementRulesTest, AMoveToARefusingNodeFailsWhileAnotherNodeAccepts) {
+  ASSERT_TRUE(change("move {shard: 3 target: 'n2'}"));
+  refusing_["n2"] = "memory: full";
+  expect_refusal("move {shard: 0 target: 'n2'}", "node n2 refuses publishes (memory: full)");
+  EXPECT_TRUE(change("move {shard: 3 target: 'n2'}"));
+  EXPECT_TRUE(change("move {shard: 1 target: 'n2'}"));
+  refusing_["n1"] = "memory: full";
+  refusing_["n3"] = "memory: full";
+  EXPECT_TRUE(change("move {shard: 0 target: 'n2'}"));
 }
 
 TEST_F(PlacementRulesTest, DrainsRedirectMovesAndCanBeCancelled) {
