@@ -220,7 +220,7 @@ replication:
   # all nodes.
   # Unit: duration. From 300ms to 1m. Default: 1500ms.
   failure_timeout: 1500ms
-  # How long a node may be unreachable before its replicas are rebuilt on other nodes.
+  # How long a node may be unreachable or full before its replicas are rebuilt on other nodes.
   # Unit: duration. From 1s to 365d. Default: 10m.
   replace_after: 10m
   # A node is slow if its syncs or round trips take longer than this, and three times as long as

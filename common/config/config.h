@@ -104,7 +104,7 @@ struct ReplicationConfig {
   std::uint32_t min_in_sync = 1;  // defaults to a majority of `factor`
   // How long a leader may be silent before it is replaced. The other timeouts are derived from it.
   std::chrono::milliseconds failure_timeout{1500};
-  // How long a node may be unreachable before its replicas are rebuilt on other nodes.
+  // How long a node may be unreachable or full before its replicas are rebuilt on other nodes.
   std::chrono::milliseconds replace_after{std::chrono::minutes(10)};
   // The delay of a disk or link below which a node never counts as slow.
   std::chrono::milliseconds slow_threshold{15};

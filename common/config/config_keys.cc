@@ -180,7 +180,7 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "on all nodes.",
      SEGUE_FIELD(replication.failure_timeout)},
     {"replication.replace_after", kDuration, false, "10m", kSecond, 365 * kDay, "",
-     "How long a node may be unreachable before its replicas are rebuilt on other nodes.",
+     "How long a node may be unreachable or full before its replicas are rebuilt on other nodes.",
      SEGUE_FIELD(replication.replace_after)},
     {"replication.slow_threshold", kDuration, false, "15ms", 1, kDay, "",
      "A node is slow if its syncs or round trips take longer than this, and three times as long as "

@@ -86,8 +86,9 @@ void copy_records(const ReplicationContext& context, CatalogLeader& leader) {
     const v1::ReplicaSet* record = context.records.find(placed_shard(placement));
     if (record == nullptr || record->version() < placement.replica_set().version()) continue;
     const auto replicas = static_cast<std::uint32_t>(record->replicas_size());
-    const bool moved =
-        record->leader() == placement.move().target() && replicas <= record->factor();
+    // Substitutes keep a shard above its factor, so a move also ends once it has left its source.
+    const bool has_left = replicas <= record->factor() || !find_replica(*record, placement.home());
+    const bool moved = record->leader() == placement.move().target() && has_left;
     if (!moved && record->version() == placement.replica_set().version()) continue;
     v1::ShardPlacement& changed = change_placement(placement, changes);
     changed.set_node(record->leader());

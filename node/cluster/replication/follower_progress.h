@@ -72,6 +72,9 @@ class FollowerProgress {
 
   /// Set while commits wait for a follower that is not in the in-sync set yet.
   bool joining = false;
+  /// Set from when this leader adds a replica on a further node, until it starts to send a
+  /// snapshot.
+  bool is_added = false;
   /// When the follower entered or left the in-sync set, or began to catch up.
   TimePoint changed_at;
   /// The catalog index that a follower of shard 0 must have saved before it joins.

@@ -1,6 +1,8 @@
 #include "node/cluster/replication/follower_set.h"
 
 #include <algorithm>
+#include <map>
+#include <utility>
 
 #include "common/catalog/replica_sets.h"
 #include "common/proto_helpers/throttle.h"
@@ -42,6 +44,7 @@ void FollowerSet::follow_record() {
     if (follower == nullptr) {
       followers_.emplace_back(context_, log_, record_, replica, first_index_,
                               planned_copies_.contains(replica.copy()));
+      followers_.back().is_added = find_replica(previous_, replica.node()) == nullptr;
     } else if (replica.in_sync() != is_in_sync(previous_, replica.node())) {
       follower->joining = false;
       follower->changed_at = context_.now();
@@ -205,6 +208,8 @@ std::uint64_t FollowerSet::new_copy_id() {
 
 std::optional<v1::ReplicaSet> FollowerSet::plan(std::uint64_t rebuilding) {
   planned_copies_.clear();
+  for (FollowerProgress& follower : followers_)
+    follower.is_added &= follower.is_fresh() && follower.copy() != rebuilding;
   v1::ReplicaSet next = record_;
   plan_in_sync(next, rebuilding);
   remove_slow_members(next);
@@ -294,10 +299,18 @@ void FollowerSet::plan_replicas(v1::ReplicaSet& next) {
                         std::ranges::all_of(wanted, [&](const std::string& node) {
                           return is_in_sync(record_, node) && is_in_sync(next, node);
                         });
+  // A full node keeps its outdated copy until the substitutes are in sync. They may yet turn out to
+  // have no room, and deleting the copy would make the full node look like a better place.
+  const auto awaits_substitute = [&](const std::string& node) {
+    return describe_candidate(node).is_full && std::ranges::any_of(wanted, [&](const auto& other) {
+             return !is_in_sync(record_, other) && describe_candidate(other).is_usable();
+           });
+  };
   auto& replicas = *next.mutable_replicas();
   for (auto at = replicas.begin(); at != replicas.end();) {
     const bool stays = at->node() == context_.self() ||
-                       std::ranges::count(wanted, at->node()) > 0 || (at->in_sync() && !replaced);
+                       std::ranges::count(wanted, at->node()) > 0 || (at->in_sync() && !replaced) ||
+                       awaits_substitute(at->node());
     at = stays ? at + 1 : replicas.erase(at);
   }
 }
@@ -313,6 +326,27 @@ bool FollowerSet::is_candidate(const std::string& node) const {
   return link.is_up() && link.state().replicates() && !link.state().refuses_publishes();
 }
 
+ReplicaCandidate FollowerSet::describe_candidate(const std::string& node) const {
+  const auto follower = std::ranges::find(followers_, node, &FollowerProgress::node);
+  const auto link = context_.links.find(node);
+  const Duration full_for = context_.full_disks.full_for(node, context_.now());
+  // Several leaders may choose the same node at once, and it receives one snapshot at a time. An
+  // added replica therefore must still have room when its turn comes.
+  return {.has_copy = follower != followers_.end() ? !follower->is_added : node == context_.self(),
+          .is_unreachable =
+              link != context_.links.end() && link->second->down_for() >= context_.timeouts.stall(),
+          .is_full = full_for >= context_.timeouts.stall(),
+          .is_overdue = full_for >= context_.config.replace_after};
+}
+
+std::uint64_t FollowerSet::copy_bytes() const {
+  if (context_.now() >= copy_bytes_expire_) {
+    copy_bytes_expire_ = context_.now() + context_.timeouts.lease();
+    copy_bytes_ = context_.node.shard_bytes(shard_of(record_));
+  }
+  return copy_bytes_;
+}
+
 std::vector<std::string> FollowerSet::wanted_nodes() const {
   NodeZones zones;
   for (const auto& [id, member] : context_.catalog.state().members()) {
@@ -323,24 +357,23 @@ std::vector<std::string> FollowerSet::wanted_nodes() const {
   }
   ReplicaLayout& layout = context_.layout;
   layout.update(context_.catalog.state().shard_count(), zones, context_.config.factor);
-  std::erase_if(zones, [this](const auto& node) { return !is_candidate(node.first); });
-  const ShardId shard = shard_of(record_);
-  const std::string& home = preferred_leader(context_.placement(shard));
-  std::vector<std::string> wanted = layout.choose(shard, zones, home, context_.config.factor);
-  // If unreachable nodes leave fewer than `min_in_sync` replicas, add replicas without waiting for
-  // `replace_after`. Keep the unreachable ones too, so that they need no snapshot on their return.
-  const auto is_present = [this](const std::string& node) {
-    return node == context_.self() ||
-           context_.links.at(node)->down_for() < context_.timeouts.stall();
-  };
-  const auto missing = record_.min_in_sync() - std::ranges::count_if(wanted, is_present);
-  if (missing <= 0) return wanted;
-  for (const std::string& node : wanted) zones.erase(node);
-  std::erase_if(zones, [&](const auto& node) { return !is_present(node.first); });
-  for (std::string& node : layout.choose(shard, zones, home, static_cast<std::uint32_t>(missing))) {
-    wanted.push_back(std::move(node));
+  std::map<std::string, ReplicaCandidate> candidates;
+  for (auto& [id, zone] : zones) {
+    if (is_candidate(id)) (candidates[id] = describe_candidate(id)).zone = std::move(zone);
   }
-  return wanted;
+  const ShardId shard = shard_of(record_);
+  const v1::ShardPlacement& placement = context_.placement(shard);
+  // The planner has checked the target of a move, and the move cannot end without a replica there.
+  const auto is_welcome = [&](const std::string& node) {
+    return node == placement.move().target() ||
+           has_room_for_copy(context_.links.at(node)->state(), copy_bytes());
+  };
+  return choose_replicas(layout, candidates,
+                         {.shard = shard,
+                          .home = preferred_leader(placement),
+                          .factor = context_.config.factor,
+                          .min_in_sync = record_.min_in_sync(),
+                          .is_welcome = is_welcome});
 }
 
 }  // namespace segue::node

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "node/cluster/replication/follower_progress.h"
+#include "node/cluster/replication/replica_choice.h"
 
 namespace segue::node {
 
@@ -63,6 +64,10 @@ class FollowerSet {
  private:
   bool can_join(FollowerProgress& follower) const;
   bool is_candidate(const std::string& node) const;
+  /// Leaves the zone empty.
+  ReplicaCandidate describe_candidate(const std::string& node) const;
+  /// Returns about how many bytes a new copy takes. Measures that at most once per lease.
+  std::uint64_t copy_bytes() const;
   void remove_slow_members(v1::ReplicaSet& next);
   void plan_in_sync(v1::ReplicaSet& next, std::uint64_t rebuilding);
   void plan_replicas(v1::ReplicaSet& next);
@@ -76,6 +81,8 @@ class FollowerSet {
   v1::ReplicaSet previous_;  // the record as of the last follow_record()
   std::list<FollowerProgress> followers_;
   std::set<std::uint64_t> planned_copies_;  // the new copy ids in the last plan
+  mutable std::uint64_t copy_bytes_ = 0;
+  mutable TimePoint copy_bytes_expire_{};
 };
 
 }  // namespace segue::node

@@ -14,6 +14,7 @@
 #include "node/base/shard_layout.h"
 #include "node/catalog/node_catalog.h"
 #include "node/cluster/replication/catch_up.h"
+#include "node/cluster/replication/full_disks.h"
 #include "node/cluster/replication/pace_monitor.h"
 #include "node/cluster/replication/placement_records.h"
 #include "node/cluster/replication/replica_link.h"
@@ -89,6 +90,7 @@ struct ReplicationContext : ReplicationParts {
   std::map<std::string, std::unique_ptr<ReplicaLink>> links = {};
   v1::ReplicaHealth health = {};
   bool disk_stalled = false;
+  FullDisks full_disks = {};
   PaceMonitor pace{node.options.node_id, node.log};
   ReplicationStatistics counted = {};
   CatchUp catch_up{node, host, held_log};

@@ -88,6 +88,7 @@ bool Replicator::poll() {
 
 void Replicator::tick() {
   update_links();
+  update_full_disks();
   read_other_sources();
   pace_meter_.on_tick(shard_count());
   const Duration stalled_after =
@@ -194,6 +195,22 @@ void Replicator::update_health() {
   health.set_leaving(shutdown_.has_started() || context_.catalog.has_diverged());
   if (!health.disk_full()) had_space_at_ = context_.now();
   context_.host.logs().may_hand_over = context_.now() - had_space_at_ < context_.timeouts.stall();
+}
+
+void Replicator::update_full_disks() {
+  const auto update = [this](const std::string& id, bool is_full, bool is_scarce) {
+    using enum FullDisks::Space;
+    const FullDisks::Space space = is_scarce ? kScarce : kAmple;
+    context_.full_disks.update(id, is_full ? kFull : space, context_.now());
+  };
+  update(context_.self(), context_.health.disk_full(),
+         context_.node.available_bytes() < context_.node.options.free_disk_limit);
+  for (const auto& [id, link] : context_.links) {
+    // A link forgets the health when it reconnects, and learns it again only from a reply.
+    const v1::NodeState& state = link->state();
+    update(id, link->health().disk_full() || state.refuses_publishes(),
+           state.disk_free_bytes() < 2 * state.capacity().free_disk_limit_bytes());
+  }
 }
 
 bool Replicator::step() {
@@ -343,6 +360,12 @@ void Replicator::step_rebuild() {
     const ReplicaLeader* leader = replicas_[shard.value].leader();
     if (leader == nullptr || (count < shards && leader->is_serving())) continue;
     if (const FollowerProgress* target = leader->find_snapshot_target()) {
+      // A snapshot starts with a checkpoint. Without space for it, the transfer would only keep the
+      // target from receiving the snapshots of other leaders.
+      if (context_.health.disk_full() &&
+          context_.node.disk.stats().free_bytes <= context_.node.host.unstored_bytes(shard)) {
+        continue;
+      }
       const std::uint64_t rate = count_in_sync(*records_.find(shard)) < context_.config.factor
                                      ? context_.config.recovery_bytes_per_second
                                      : move_bytes_per_second_;

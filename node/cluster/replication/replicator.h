@@ -105,6 +105,7 @@ class Replicator final : public TransferOwner {
   void choose_next_tick();
   void update_links();
   void update_health();
+  void update_full_disks();
   void read_other_sources();
   bool is_ready() const;
   /// Returns true if this node has no catalog, and a shard has no leader to copy its data from.
