@@ -59,6 +59,7 @@ void Flood::fill(const std::vector<std::uint64_t>& room, const std::vector<Shard
            std::ranges::any_of(simulation_.cluster().nodes(), blocks_publishes);
   });
   filling_ = false;
+  release_deliveries();
   world_.trace(id(), "has filled the disks");
 }
 
@@ -87,6 +88,16 @@ void Flood::expect_recovery() {
   for (SimulatedNode& member : cluster.nodes()) member.limit_disk(1ull << 40);
 }
 
+void Flood::release_deliveries() {
+  if (!is_open()) return;
+  for (const auto& [consumer, queue] : std::exchange(subscribed_, {})) {
+    v1::Request request;
+    request.mutable_cancel()->set_consumer(consumer);
+    call(std::move(request), [](const v1::Reply&) {});
+  }
+  for (v1::ClientFrame& frame : std::exchange(releases_, {})) send(std::move(frame));
+}
+
 void Flood::delete_queues() {
   consuming_ = false;
   for (const std::string& queue : std::exchange(queues_, {})) {
@@ -99,7 +110,7 @@ void Flood::delete_queues() {
 Duration Flood::act() {
   for (const std::string& queue : queues_) {
     const auto reads_it = [&](const auto& consumer) { return consumer.second == queue; };
-    if (consuming_ && std::ranges::none_of(subscribed_, reads_it)) subscribe(queue);
+    if ((filling_ || consuming_) && std::ranges::none_of(subscribed_, reads_it)) subscribe(queue);
   }
   if (!filling_) return 200ms;
   if (unconfirmed_.size() < kFloodWindow) {
@@ -111,6 +122,7 @@ Duration Flood::act() {
 
 void Flood::on_open() {
   subscribed_.clear();
+  releases_.clear();
   for (const auto& [seq, queue] : unconfirmed_) publish(seq);
 }
 
@@ -163,14 +175,15 @@ void Flood::on_frame(const v1::RouterFrame& frame, std::string_view bodies) {
 void Flood::acknowledge(const v1::Deliver& deliver, std::string_view bodies) {
   const std::size_t count = bodies.size() / kFloodMessageBytes;
   if (count == 0) return;
-  for (std::size_t index = 0; index < count; ++index)
+  for (std::size_t index = 0; consuming_ && index < count; ++index)
     delivered_.insert(load_le<std::uint64_t>(bodies.data() + index * kFloodMessageBytes));
   v1::ClientFrame frame;
   frame.mutable_settle()->set_consumer(deliver.consumer());
   v1::SettledTags& settled = *frame.mutable_settle()->add_settled();
   settled.mutable_tags()->set_first(deliver.first_tag());
   settled.mutable_tags()->set_last(deliver.first_tag() + count - 1);
-  settled.set_outcome(v1::OUTCOME_ACK);
+  settled.set_outcome(consuming_ ? v1::OUTCOME_ACK : v1::OUTCOME_RELEASE);
+  if (filling_) return releases_.push_back(std::move(frame));
   send(std::move(frame));
 }
 

@@ -32,7 +32,8 @@ class Flood final : public Client {
   void run_random();
 
   /// Shrinks each node's disk, so that the given number of bytes is free above the limit. Then
-  /// publishes to a new queue on each of `shards`, until no message is confirmed any more.
+  /// publishes to a new queue on each of `shards`, until no message is confirmed any more. Holds
+  /// a few deliveries meanwhile, because only a queue's own consumers can fill a disk through it.
   void fill(const std::vector<std::uint64_t>& room, const std::vector<ShardId>& shards);
   /// Removes the backlog. Consuming also checks that no confirmed message is lost.
   void drain(Drain how);
@@ -47,6 +48,8 @@ class Flood final : public Client {
   void publish(std::uint64_t seq);
   void subscribe(const std::string& queue);
   void acknowledge(const v1::Deliver& deliver, std::string_view bodies);
+  /// Cancels the consumers of fill(), and returns their deliveries to the queues.
+  void release_deliveries();
   void delete_queues();
 
   Simulation& simulation_;
@@ -59,6 +62,7 @@ class Flood final : public Client {
   std::set<std::uint64_t> confirmed_;
   std::set<std::uint64_t> delivered_;
   std::uint64_t last_consumer_ = 0;  // a session cannot use a number twice, even after a failure
+  std::vector<v1::ClientFrame> releases_;            // for the deliveries that arrive during fill()
   std::map<std::uint64_t, std::string> subscribed_;  // the queue of each consumer
 };
 
