@@ -13,17 +13,13 @@ namespace {
 
 // A client that sends 16 KiB/s never stalls. This rate leaves it room for overhead and jitter.
 constexpr std::int64_t kMinBytesPerSecond = 12 << 10;
-// While others wait, an upload that is this far behind that rate releases its unfilled memory.
-constexpr Duration kMaxReservedLag = std::chrono::seconds(1);
-// An upload that is this far behind the minimum rate has stalled, and is closed if others wait.
+// An upload that is this far behind that rate has stalled, and is closed if others wait.
 constexpr Duration kMaxLag = std::chrono::seconds(30);
-// Once many uploads have stalled, their memory probably goes to further dead clients. A live one
-// sends within a round trip of being read, so these get much less time.
-constexpr Duration kMaxSuspectLag = std::chrono::seconds(3);
-// What arrives this long after an admission was not just waiting in the socket's buffer.
-constexpr Duration kDrainTime = std::chrono::seconds(1);
-// An upload is fast if it would take at most this long, at the rate that it had before its wait.
-constexpr std::chrono::duration<double> kFastUploadTime{2};
+// A client that is sending delivers new bytes within this time of being read.
+constexpr Duration kResponseTime = std::chrono::seconds(1);
+// Memory is lent on trust for this long. An upload may exceed the limit if it would finish within
+// this time. One that is admitted after many have stalled must show within it that it is alive.
+constexpr Duration kTrialTime = std::chrono::seconds(3);
 // A message of unknown size may be small. It may grow this far although others wait.
 constexpr std::uint64_t kMaxGuessedBytes = 256 << 10;
 
@@ -37,6 +33,30 @@ std::uint64_t nominal_size_of(std::uint64_t bytes) {
 auto UploadMemory::queues_of(const std::string& vhost) const {
   return std::ranges::subrange(wait_queues_.lower_bound({vhost, 0}),
                                wait_queues_.upper_bound({vhost, UINT64_MAX}));
+}
+
+auto UploadMemory::queues_of(const std::string& vhost, SizeClass size_class) const {
+  return queues_of(vhost) | std::views::filter([size_class](const auto& entry) {
+           return size_class_of(entry.first.second) == size_class;
+         }) |
+         std::views::values;
+}
+
+bool UploadMemory::has_waiters(const std::string& vhost, SizeClass size_class) const {
+  return waiter_count_ > 0 &&
+         std::ranges::any_of(queues_of(vhost, size_class),
+                             [](const WaitQueue& queue) { return !queue.waiting.empty(); });
+}
+
+Upload* UploadMemory::first_waiter(const std::string& vhost, SizeClass size_class,
+                                   const std::function<bool(const Upload&)>& qualifies) const {
+  Upload* first = nullptr;
+  for (const WaitQueue& queue : queues_of(vhost, size_class)) {
+    if (queue.waiting.empty()) continue;
+    Upload* const head = queue.waiting.begin()->second;
+    if ((first == nullptr || head->ticket_ < first->ticket_) && qualifies(*head)) first = head;
+  }
+  return first;
 }
 
 void UploadMemory::update(std::uint64_t budget, std::uint64_t charged_bytes,
@@ -58,9 +78,17 @@ void UploadMemory::update(std::uint64_t budget, std::uint64_t charged_bytes,
   draining_bytes_ = 0;
   for (const auto& [vhost, bytes] : draining_) draining_bytes_ += bytes;
   has_changed_ = true;
+  // Take back the memory that a silent upload has not filled, if others wait for it.
   for (Upload* const upload : awaited_uploads()) {
-    if (upload->wastes_admission() && unadmitted_pool_.fits(upload->vhost(), upload->need_.next))
+    if (upload->state_ == Upload::State::kAdmitted && upload->lag() >= kResponseTime &&
+        upload->need_.next < upload->reserved_bytes())
       upload->give_back();
+  }
+  // An upload that has only seemed fast makes way, before it has filled much.
+  for (const auto& [key, queue] : wait_queues_) {
+    if (queue.fast == nullptr || !queue.fast->is_at_start()) continue;
+    const Duration admitted_for = time_.now - time_.recent_pause - queue.fast->state_since_;
+    if (!queue.fast->is_fast(admitted_for - kResponseTime / 4)) queue.fast->give_back();
   }
 }
 
@@ -79,14 +107,20 @@ std::uint64_t UploadMemory::bytes_outside(const std::string& vhost) const {
   return used_bytes() + upload_count_ * Upload::kUnreservedBytes - own;
 }
 
-bool UploadMemory::allows_excess(const WaitQueueKey& key) const {
+bool UploadMemory::allows_excess(const Upload& upload) const {
+  const auto& [key, queue] = *upload.wait_queue_;
+  const auto& [vhost, max_bytes] = key;
+  const std::uint64_t backlog = shares_.publish_backlog_bytes();
+  // Messages that are huge for this router pass one at a time.
+  if ((queue.oldest != nullptr || queue.fast != nullptr) && upload.wanted_bytes() > 2 * backlog)
+    return false;
   // Only unconfirmed publishes are a reason to wait, as with a slow disk. Other memory may never be
   // freed, so waiting for it could stop the uploads forever.
-  const std::uint64_t backlog = shares_.publish_backlog_bytes();
   if (draining_bytes_ < 2 * backlog) return true;
+  // Smaller messages could keep a slow disk busy forever, so let a larger one in now and then.
+  if (time_.now >= queue.admitted_at + kMaxLag) return charged_bytes_ < shares_.budget;
   // The publishes may wait for one paused node. Leave room for smaller messages and for other
   // virtual hosts, which may go elsewhere.
-  const auto& [vhost, max_bytes] = key;
   const auto own = draining_.find(vhost);
   const bool has_backlog = own != draining_.end() && own->second >= backlog;
   const std::uint64_t margin = std::min(max_bytes, backlog) * (has_backlog ? 4 : 1);
@@ -101,40 +135,48 @@ MemoryPool* UploadMemory::find_room(const Upload& upload) {
   };
   if (MemoryPool& own = pools_[upload.size_class()]; fits(own)) return &own;
   // Smaller messages may use what large ones leave, but must not keep one waiting.
-  const auto has_large_waiters = [](const auto& queue) {
-    return size_class_of(queue.first.second) == kLargeMessage && !queue.second.waiting.empty();
-  };
   MemoryPool& large = pools_[kLargeMessage];
-  return fits(large) && std::ranges::none_of(queues_of(upload.vhost()), has_large_waiters)
-             ? &large
-             : nullptr;
+  return fits(large) && !has_waiters(upload.vhost(), kLargeMessage) ? &large : nullptr;
 }
 
 void UploadMemory::end_iteration() {
   if (waiter_count_ == 0 || !std::exchange(has_changed_, false)) return;
-  for (auto& [key, queue] : wait_queues_) serve(key, queue);
+  for (auto& [key, queue] : wait_queues_) {
+    if (queue.waiting.empty()) continue;
+    serve_in_order(key.first, size_class_of(key.second));
+    serve_fast(queue);
+  }
 }
 
-void UploadMemory::serve(const WaitQueueKey& key, WaitQueue& queue) {
-  const auto resume = [](Upload& upload, MemoryPool& pool) {
-    upload.admit(pool);
-    upload.wake_();
-  };
-  while (!queue.waiting.empty()) {
-    Upload& next = *queue.waiting.begin()->second;
-    MemoryPool* const pool = find_room(next);
+void UploadMemory::serve_in_order(const std::string& vhost, SizeClass size_class) {
+  while (Upload* const next = first_waiter(vhost, size_class, [](const Upload&) { return true; })) {
+    MemoryPool* const pool = find_room(*next);
     if (pool == nullptr) break;
-    resume(next, *pool);
+    next->resume(*pool);
   }
-  if (queue.waiting.empty() || queue.unlimited != nullptr || !allows_excess(key)) return;
-  // A slow upload exceeds the limit only if its queue would otherwise stand still. Of the fast ones
-  // the newest does, because a crowd of older ones may only have seemed fast.
-  if (queue.admitted > 0 && queue.waiting_and_fast.empty()) return;
-  Upload& chosen = queue.admitted == 0 ? *queue.waiting.begin()->second
-                                       : *queue.waiting_and_fast.rbegin()->second;
-  queue.unlimited = &chosen;
-  charged_bytes_ += std::min(key.second, shares_.publish_backlog_bytes());
-  resume(chosen, pools_[chosen.size_class()]);
+  const auto has_admitted_in_turn = [](const WaitQueue& queue) {
+    return queue.admitted > (queue.fast == nullptr ? 0U : 1U);
+  };
+  if (std::ranges::any_of(queues_of(vhost, size_class), has_admitted_in_turn)) return;
+  Upload* const oldest =
+      first_waiter(vhost, size_class, [this](const Upload& head) { return allows_excess(head); });
+  if (oldest == nullptr) return;
+  oldest->wait_queue_->second.oldest = oldest;
+  resume_beyond_limit(*oldest);
+}
+
+void UploadMemory::serve_fast(WaitQueue& queue) {
+  if (queue.fast != nullptr || queue.waiting_and_fast.empty()) return;
+  // Choose the newest, because a crowd of older ones may only have seemed fast.
+  Upload& newest = *queue.waiting_and_fast.rbegin()->second;
+  if (!allows_excess(newest)) return;
+  queue.fast = &newest;
+  resume_beyond_limit(newest);
+}
+
+void UploadMemory::resume_beyond_limit(Upload& upload) {
+  charged_bytes_ += std::min(upload.wait_queue_->first.second, shares_.publish_backlog_bytes());
+  upload.resume(pools_[upload.size_class()]);
 }
 
 std::vector<SessionId> UploadMemory::waiting_sessions() const {
@@ -188,7 +230,7 @@ std::set<SessionId> UploadMemory::take_stalled_sessions() {
     WaitQueue& queue = upload->wait_queue_->second;
     const bool is_suspect = upload->is_unproven_ && upload->state_ == Upload::State::kAdmitted &&
                             queue.suspicion >= queue.admitted;
-    if (upload->is_paused_ || upload->lag() < (is_suspect ? kMaxSuspectLag : kMaxLag)) continue;
+    if (upload->is_paused_ || upload->lag() < (is_suspect ? kTrialTime : kMaxLag)) continue;
     sessions.insert(upload->session_);
     queue.suspicion = std::min(queue.suspicion + 2, 2 * queue.admitted);
   }
@@ -207,7 +249,9 @@ Upload::Upload(UploadMemory& memory, SessionId session, const std::string& vhost
       started_at_(memory.time_.now),
       reservation_(memory.unadmitted_pool_.reserve(vhost, 0)),
       progressed_at_(started_at_) {
-  wait_queue_->second.all.emplace(ticket_, this);
+  UploadMemory::WaitQueue& queue = wait_queue_->second;
+  if (queue.all.empty()) queue.admitted_at = started_at_;
+  queue.all.emplace(ticket_, this);
   ++memory_.upload_count_;
 }
 
@@ -217,24 +261,29 @@ Upload::~Upload() {
   queue.all.erase(ticket_);
   --memory_.upload_count_;
   if (!queue.all.empty()) return;
-  SEGUE_CHECK(queue.admitted == 0 && queue.waiting.empty() && queue.unlimited == nullptr);
+  SEGUE_CHECK(queue.admitted == 0 && queue.waiting.empty() && queue.oldest == nullptr &&
+              queue.fast == nullptr);
   memory_.wait_queues_.erase(wait_queue_);
 }
 
 bool Upload::reserve(const Need& need, bool is_paused) {
   const TimePoint now = memory_.time_.now;
+  // A pause between a message's announcement and its body says nothing about the client's speed.
+  started_at_ = need.received == 0 ? TimePoint::max() : std::min(started_at_, now);
   if (need.received > progress_bytes_) {
     const auto bytes = static_cast<std::int64_t>(need.received - progress_bytes_);
     const std::chrono::microseconds earned(1'000'000 * bytes / kMinBytesPerSecond);
     progressed_at_ = std::min<TimePoint>(now, progressed_at_ + earned);
     progress_bytes_ = need.received;
+    // Earlier bytes may only have waited in the socket's buffer.
     std::size_t& suspicion = wait_queue_->second.suspicion;
-    if (state_ == State::kAdmitted && now >= state_since_ + kDrainTime &&
+    if (state_ == State::kAdmitted && now >= state_since_ + kResponseTime &&
         std::exchange(is_unproven_, false) && suspicion > 0)
       --suspicion;
   }
   need_ = need;
-  if (state_ != State::kWaiting && need.next > reserved_bytes()) request();
+  if (state_ == State::kAdmitted && need.next > reserved_bytes()) outgrow();
+  if (state_ == State::kUnadmitted && need.next > reserved_bytes()) request();
   // The socket may have read ahead before the message's size was known.
   if (state_ != State::kAdmitted && need.held > std::max(reserved_bytes(), kUnreservedBytes))
     reservation_.grow(need.held - reserved_bytes());
@@ -244,31 +293,37 @@ bool Upload::reserve(const Need& need, bool is_paused) {
 }
 
 void Upload::request() {
-  UploadMemory::WaitQueue& queue = wait_queue_->second;
-  if (queue.unlimited == this) return admit(memory_.pools_[size_class()]);
-  MemoryPool& unadmitted = memory_.unadmitted_pool_;
-  if (state_ == State::kAdmitted) {
-    // The message has outgrown its admission, and others of unknown size probably will too. What
-    // they hold must not keep them from being admitted again.
-    if (!need_.has_size) queue.usual_bytes = need_.whole;
-    enter(State::kUnadmitted);
-    reservation_ = unadmitted.reserve(vhost(), need_.held);
-  }
-  const bool is_first = queue.waiting.empty();
   // The start of a large message takes only what it fills, so that a few clients cannot reserve
   // the pool by announcing a size.
-  if (size_class_of(wanted_bytes()) == kLargeMessage && need_.next <= wanted_bytes() / 4) {
-    if (!need_.may_wait) return;
-    const bool may_start =
-        (is_first && unadmitted.reserved_by(vhost()) < memory_.shares_.starting_upload_bytes()) ||
-        (!need_.has_size && need_.next <= kMaxGuessedBytes);
-    if (may_start && unadmitted.fits(vhost(), need_.next)) {
-      reservation_ = unadmitted.reserve(vhost(), need_.next);
+  if (size_class_of(wanted_bytes()) == kLargeMessage && is_at_start()) {
+    if (!need_.may_wait) return;  // its read-ahead needs no reservation
+    if (may_start()) {
+      reservation_ = memory_.unadmitted_pool_.reserve(vhost(), need_.next);
       return;
     }
   }
-  if (MemoryPool* const pool = is_first ? memory_.find_room(*this) : nullptr) return admit(*pool);
+  if (!memory_.has_waiters(vhost(), size_class())) {
+    if (MemoryPool* const pool = memory_.find_room(*this)) return admit(*pool);
+  }
   if (need_.may_wait) enter(State::kWaiting);
+}
+
+bool Upload::may_start() const {
+  const MemoryPool& pool = memory_.unadmitted_pool_;
+  if (!pool.fits(vhost(), need_.next)) return false;
+  if (!need_.has_size && need_.next <= kMaxGuessedBytes) return true;
+  return !memory_.has_waiters(vhost(), size_class()) &&
+         pool.reserved_by(vhost()) < memory_.shares_.starting_upload_bytes();
+}
+
+void Upload::outgrow() {
+  UploadMemory::WaitQueue& queue = wait_queue_->second;
+  if (queue.oldest == this || queue.fast == this) return admit(memory_.pools_[size_class()]);
+  // Others of unknown size will probably outgrow their admissions too. What they hold must not keep
+  // them from being admitted again.
+  if (!need_.has_size) queue.usual_bytes = need_.whole;
+  enter(State::kUnadmitted);
+  reservation_ = memory_.unadmitted_pool_.reserve(vhost(), need_.held);
 }
 
 std::uint64_t Upload::wanted_bytes() const {
@@ -289,13 +344,9 @@ Duration Upload::lag() const {
   return memory_.time_.now - memory_.time_.recent_pause - progressed_at_;
 }
 
-bool Upload::wastes_admission() const {
-  if (state_ != State::kAdmitted) return false;
-  const UploadMemory::WaitQueue& queue = wait_queue_->second;
-  const bool has_only_seemed_fast = queue.unlimited == this && queue.admitted > 1 &&
-                                    memory_.time_.now >= state_since_ + kFastUploadTime / 4 &&
-                                    need_.next <= reserved_bytes() / 4;
-  return has_only_seemed_fast || (lag() >= kMaxReservedLag && need_.next < reserved_bytes());
+bool Upload::is_fast(Duration elapsed) const {
+  const double part = static_cast<double>(need_.received) / static_cast<double>(wanted_bytes());
+  return elapsed <= kTrialTime * part;
 }
 
 void Upload::admit(MemoryPool& pool) {
@@ -304,7 +355,13 @@ void Upload::admit(MemoryPool& pool) {
   reservation_ = pool.reserve(vhost(), wanted_bytes());
 }
 
+void Upload::resume(MemoryPool& pool) {
+  admit(pool);
+  wake_();
+}
+
 void Upload::give_back() {
+  if (!memory_.unadmitted_pool_.fits(vhost(), need_.next)) return;
   enter(State::kUnadmitted);
   reservation_ = memory_.unadmitted_pool_.reserve(vhost(), need_.next);
   wake_();
@@ -318,18 +375,21 @@ void Upload::enter(State state) {
   if (previous == State::kAdmitted) {
     SEGUE_CHECK(queue.admitted > 0);
     --queue.admitted;
-    if (queue.unlimited == this) queue.unlimited = nullptr;
+    if (queue.oldest == this) queue.oldest = nullptr;
+    if (queue.fast == this) queue.fast = nullptr;
   } else if (previous == State::kWaiting) {
     memory_.waiter_count_ -= queue.waiting.erase(ticket_);
     queue.waiting_and_fast.erase(ticket_);
   }
-  if (state == State::kAdmitted) ++queue.admitted;
+  if (state == State::kAdmitted) {
+    ++queue.admitted;
+    queue.admitted_at = state_since_;
+  }
   if (state != State::kWaiting) return;
   ++memory_.waiter_count_;
   queue.waiting.emplace(ticket_, this);
   is_unproven_ = true;
-  const double part = static_cast<double>(need_.received) / static_cast<double>(wanted_bytes());
-  if (state_since_ - started_at_ <= kFastUploadTime * part)
+  if (is_fast(state_since_ - std::min(started_at_, state_since_)))
     queue.waiting_and_fast.emplace(ticket_, this);
 }
 

@@ -22,9 +22,12 @@ class Upload;
 /// docs/design/flow-control.md.
 ///
 /// An upload is admitted whole, so that it can finish with what it holds. Until then it holds
-/// little, and its socket is not read. A virtual host has one wait queue for small messages, one
-/// for medium ones, and one for each power of two above. Each is served in order, and one of its
-/// uploads may exceed the limit. So slow uploads stop neither fast ones nor those of another size.
+/// little, and its socket is not read. The uploads of one virtual host and size class are served in
+/// order of arrival, so no size starves. Two kinds of upload may exceed the pool's limit:
+///
+/// - The oldest, if none has been admitted in its turn. So the uploads never stand still.
+/// - One fast upload of each range of sizes. So slow uploads do not stop fast ones.
+///
 /// Not thread-safe.
 class UploadMemory {
  public:
@@ -35,7 +38,7 @@ class UploadMemory {
 
   /// Sizes the pools by what the sessions leave of their `budget`. They use `charged_bytes`,
   /// including their uploads. Of those, `draining` are publishes that will soon have an outcome.
-  /// Also takes back the unfilled memory of silent uploads, if others wait for it.
+  /// Also takes back the unfilled memory of the uploads that are too slow for their admission.
   void update(std::uint64_t budget, std::uint64_t charged_bytes, BytesByVhost draining);
   /// Resumes the uploads that fit. Call before the connections have their turns.
   void end_iteration();
@@ -54,13 +57,17 @@ class UploadMemory {
  private:
   friend class Upload;
 
-  /// The uploads of one virtual host and range of sizes. They are listed by age, oldest first.
+  /// The uploads of one virtual host and range of sizes: small, medium, or a power of two above.
+  /// They are listed by age, oldest first.
   struct WaitQueue {
     std::map<std::uint64_t, Upload*> all;
     std::map<std::uint64_t, Upload*> waiting;
     std::map<std::uint64_t, Upload*> waiting_and_fast;
     std::size_t admitted = 0;
-    const Upload* unlimited = nullptr;  // may exceed the limit
+    TimePoint admitted_at{};  // the last admission, or else the arrival of the first upload
+    /// The admitted uploads that may exceed the limit, if any.
+    const Upload* oldest = nullptr;
+    Upload* fast = nullptr;
     /// The reservation for a message that announces no size, estimated from those that have
     /// recently finished in this queue. 0 means that there is no estimate yet.
     std::uint64_t usual_bytes = 0;
@@ -72,11 +79,19 @@ class UploadMemory {
   /// Returns the pool that has the memory which `upload` wants, or null.
   MemoryPool* find_room(const Upload& upload);
   auto queues_of(const std::string& vhost) const;
+  auto queues_of(const std::string& vhost, SizeClass size_class) const;
+  bool has_waiters(const std::string& vhost, SizeClass size_class) const;
+  /// Returns the oldest waiting upload of a size class that `qualifies`, or null. Examines only the
+  /// head of each wait queue.
+  Upload* first_waiter(const std::string& vhost, SizeClass size_class,
+                       const std::function<bool(const Upload&)>& qualifies) const;
   /// Returns the uploads that hold memory for which others wait.
   std::vector<Upload*> awaited_uploads() const;
   /// Returns true if the sessions' budget has room for an upload beyond the limit of its pool.
-  bool allows_excess(const WaitQueueKey& key) const;
-  void serve(const WaitQueueKey& key, WaitQueue& queue);
+  bool allows_excess(const Upload& upload) const;
+  void serve_in_order(const std::string& vhost, SizeClass size_class);
+  void serve_fast(WaitQueue& queue);
+  void resume_beyond_limit(Upload& upload);
 
   const LoopTime& time_;
   BySizeClass<MemoryPool> pools_;
@@ -139,12 +154,20 @@ class Upload {
   /// Returns the time by which the client is behind the minimum upload rate. For a silent client,
   /// that is the time since its last bytes arrived.
   Duration lag() const;
-  /// Returns true if the upload is too slow for the admission that it has.
-  bool wastes_admission() const;
-  /// Gets the memory for `need_`, or joins the wait queue.
+  /// Returns true if the bytes so far, had they taken `elapsed`, would make this a fast upload.
+  bool is_fast(Duration elapsed) const;
+  /// Returns true if the next bytes need at most a quarter of the message's memory.
+  bool is_at_start() const { return need_.next <= wanted_bytes() / 4; }
+  /// Returns true if the unadmitted pool may provide the next bytes of a large message's start.
+  bool may_start() const;
+  /// Gets the memory for `need_`, or joins the wait queue. Requires State::kUnadmitted.
   void request();
+  /// Handles a message that needs more than its admission, because its size was not known.
+  void outgrow();
   void admit(MemoryPool& pool);
-  /// Keeps only the memory for the next bytes, and needs another admission for the rest.
+  void resume(MemoryPool& pool);
+  /// Keeps only the memory for the next bytes, and needs another admission for the rest. Does
+  /// nothing if the unadmitted pool lacks that memory.
   void give_back();
   void enter(State state);
 
@@ -153,7 +176,7 @@ class Upload {
   const std::map<UploadMemory::WaitQueueKey, UploadMemory::WaitQueue>::iterator wait_queue_;
   const std::uint64_t ticket_;
   const std::function<void()> wake_;
-  const TimePoint started_at_;
+  TimePoint started_at_;  // when the first bytes arrived, as far as is known
   Reservation reservation_;
   Need need_;
   State state_ = State::kUnadmitted;

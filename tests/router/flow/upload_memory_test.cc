@@ -130,17 +130,70 @@ TEST_F(UploadMemoryTest, OnlyAFastUploadExceedsTheLimitBesideAdmittedOnes) {
   EXPECT_THAT(resumed(), IsEmpty());
 }
 
-TEST_F(UploadMemoryTest, OtherSizesAndOtherVirtualHostsDoNotWait) {
+TEST_F(UploadMemoryTest, OtherSizeClassesAndOtherVirtualHostsDoNotWait) {
   fill();
   EXPECT_TRUE(start(10, 500 * kKiB));
   EXPECT_TRUE(start(11, 50 * kKiB));
   announce(12, kLarge, "shop");
   EXPECT_TRUE(receive(12, 4 * kMiB));
-  announce(13, 5 * kMiB);
-  time_.now += seconds(10);
-  EXPECT_FALSE(receive(13, 2 * kMiB));
-  EXPECT_THAT(resumed(), ElementsAre(13));
   EXPECT_EQ(memory_.bytes_outside("/"), kLarge + Upload::kUnreservedBytes);
+}
+
+TEST_F(UploadMemoryTest, SlowUploadsOfOneClassKeepTheirOrderWhateverTheirSizes) {
+  fill();
+  announce(10, 5 * kMiB);
+  time_.now += seconds(10);
+  EXPECT_FALSE(receive(10, 2 * kMiB));
+  EXPECT_THAT(resumed(), IsEmpty());
+  EXPECT_FALSE(start(11, 5 * kMiB));
+  EXPECT_THAT(resumed(), ElementsAre(11));  // which is fast
+  clients_.erase(11);
+  clients_.erase(1);
+  clients_.erase(2);
+  EXPECT_THAT(resumed(), ElementsAre(9));
+  clients_.erase(3);
+  EXPECT_THAT(resumed(), ElementsAre(10));
+}
+
+TEST_F(UploadMemoryTest, AFastUploadPassesTheSlowOneThatAFullRouterAdmits) {
+  memory_.update(kBudget, kBudget, {});
+  announce(1, 100 * kKiB);
+  time_.now += seconds(1);
+  EXPECT_FALSE(receive(1, Upload::kUnreservedBytes));
+  EXPECT_THAT(resumed(), ElementsAre(1));
+  EXPECT_FALSE(start(2, 100 * kKiB));
+  EXPECT_THAT(resumed(), ElementsAre(2));
+}
+
+TEST_F(UploadMemoryTest, MessagesThatAreHugeForTheRouterPassOneAtATime) {
+  memory_.update(kBudget / 16, 0, {});
+  announce(1, kLarge);
+  announce(2, kLarge);
+  EXPECT_FALSE(receive(1, 4 * kMiB) || receive(2, 4 * kMiB));
+  EXPECT_THAT(resumed(), ElementsAre(1));
+  clients_.erase(1);
+  EXPECT_THAT(resumed(), ElementsAre(2));
+}
+
+TEST_F(UploadMemoryTest, APauseBeforeTheBodyDoesNotMakeAnUploadSlow) {
+  fill();
+  clients_.erase(8);
+  announce(10, kLarge);
+  EXPECT_TRUE(receive(10, 0));
+  time_.now += seconds(1);
+  EXPECT_FALSE(receive(10, Upload::kUnreservedBytes));
+  EXPECT_THAT(resumed(), ElementsAre(10));
+}
+
+TEST_F(UploadMemoryTest, SmallerMessagesThatKeepADiskBusyDoNotStarveALargerOne) {
+  memory_.update(kBudget, 240 * kMiB, /*draining=*/{{"/", 240 * kMiB}});
+  announce(1, kLarge);
+  announce(2, kLarge);
+  EXPECT_FALSE(receive(1, 4 * kMiB) || receive(2, 4 * kMiB));
+  time_.now += seconds(30);
+  EXPECT_THAT(resumed(), ElementsAre(1));
+  clients_.erase(1);
+  EXPECT_THAT(resumed(), IsEmpty());
 }
 
 TEST_F(UploadMemoryTest, ASlowDiskStopsUploadsButAFullOneDoesNot) {
