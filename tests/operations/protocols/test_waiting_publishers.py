@@ -171,8 +171,8 @@ def dead_node(cluster):
 @pytest.mark.parametrize("protocol, cause, nodes", [
     *((protocol, full_disk, 1) for protocol in (Amqp, Stomp, StompWithoutLength, Amqp10, Amqp10WithoutTarget)),
     (Amqp, full_vhost, 1), (Amqp, dead_node, 1), (Amqp, dead_node, 2)])
-def test_no_publisher_is_closed_although_the_messages_exceed_the_memory(make_cluster, protocol, cause, nodes):
-    cluster = make_cluster(nodes=nodes, stomp=True, router=SMALL_ROUTER, settings=TIMEOUTS)
+def test_no_publisher_is_closed_although_the_messages_exceed_the_budget(make_cluster, protocol, cause, nodes):
+    cluster = make_cluster(nodes=nodes, stomp=True, router={"memory_limit": "128MiB"}, settings=TIMEOUTS)
     channel, count = open_channel(cluster), 80
     queue = declare_on(cluster, channel, f"n{nodes}")
     publishers = [protocol(cluster, queue) for _ in range(count)]
