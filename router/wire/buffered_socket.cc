@@ -88,6 +88,16 @@ void BufferedSocket::allow_input(const Session* session) {
   if (std::exchange(allowed_, end) != end) socket_->read_until(end);
 }
 
+void BufferedSocket::hold_input() {
+  input_.compact();
+  link_.on_memory_changed();
+  uploads_.room(input_, /*session=*/nullptr, /*is_paused=*/true);
+  const std::uint64_t end = input_.received() + min_read_ahead_;
+  if (closed_ || allowed_ <= end) return;
+  allowed_ = end;
+  socket_->read_until(end);
+}
+
 std::uint64_t BufferedSocket::read_ahead(const Session* session, bool is_uploading) {
   // What is read ahead may be the start of a message that must wait. So a connection earns its
   // read-ahead with small messages, and loses it with an upload.

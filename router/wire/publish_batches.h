@@ -55,6 +55,10 @@ class PublishBatches {
   bool stalled() const { return !waiting_.empty(); }
   /// Returns true if every publish has had its outcome.
   bool empty() const { return runs_.empty() && open_bytes_ == 0; }
+  /// Returns true if a publish before `seq` may not have had its outcome.
+  bool has_unanswered_before(std::uint64_t seq) const {
+    return !runs_.empty() && runs_.begin()->second.first_seq < seq;
+  }
   /// Returns true if a publish that could block the session may not have had its outcome.
   bool may_block() const {
     return !runs_.empty() && runs_.begin()->second.first_seq <= last_blocking_seq_;
@@ -69,6 +73,11 @@ class PublishBatches {
   /// Requires that the publish has not had its outcome yet.
   ChannelNumber channel_of(std::uint64_t seq) const {
     return runs_.lower_bound(seq)->second.channel;
+  }
+  /// Returns true if a flushed publish is from `channel`. May return false once it has its outcome.
+  bool belongs_to(ChannelNumber channel, std::uint64_t seq) const {
+    const auto run = runs_.lower_bound(seq);
+    return run != runs_.end() && run->second.first_seq <= seq && run->second.channel == channel;
   }
   /// Returns the memory of the batches that have not been sent.
   std::uint64_t memory_bytes() const { return waiting_bytes_ + open_bytes_; }

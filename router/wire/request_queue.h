@@ -14,7 +14,8 @@ class WireContext;
 
 /// Sends a connection's requests as the limit on requests in flight allows. Repeats a request while
 /// its node is unavailable, because these protocols cannot report a temporary failure. That ends
-/// after timeouts.shard_unavailable_timeout, or when the connection fails. Not thread-safe.
+/// after timeouts.shard_unavailable_timeout, or when the connection fails. The time does not count
+/// while an overtaken publish waits (see PublishOrder). Not thread-safe.
 class RequestQueue {
  public:
   using OnReply = SessionLink::OnReply;

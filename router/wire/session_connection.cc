@@ -25,7 +25,10 @@ constexpr Duration kBacklogTime = std::chrono::seconds(5);
 
 void SessionConnection::on_socket_event(tcp::SocketEvent& event) {
   if (event.type == tcp::SocketEvent::Type::kData) last_input_at_ = router_.time.now;
-  if (event.type == tcp::SocketEvent::Type::kClosed) shared_.delivering = false;
+  if (event.type == tcp::SocketEvent::Type::kClosed) {
+    shared_.delivering = false;
+    watch_block_at_ = router_.time.now;
+  }
   shared_.socket.on_event(event);
 }
 
@@ -34,7 +37,7 @@ WireConnection::Progress SessionConnection::poll() {
   const std::uint64_t handled_before = client.input().consumed() + buffer_.offset();
   shared_.turn = RoutingBudget();
   client.report_written();
-  if (shared_.batches.may_block() && router_.time.now >= watch_block_at_) watch_block();
+  if (router_.time.now >= watch_block_at_ && watches_block()) watch_block();
   if (shared_.postponed_failure) fail_if_due();
   for (bool again = true; again && state_ != State::kClosed && !shared_.must_yield();) {
     if (take_events() == Step::kRetryLater) break;
@@ -54,7 +57,7 @@ WireConnection::Progress SessionConnection::poll() {
   const bool was_backed_up = client.replies_backed_up();
   const bool has_written = client.flush() > 0;
   client.report_written();
-  client.allow_input(has_opened_ ? shared_.link.session() : nullptr);
+  admit_input();
   const bool waited_for_output = was_backed_up || shared_.awaits_output || !shared_.delivering;
   const RoutingBudget turn = std::exchange(shared_.turn, RoutingBudget(INT64_MAX));
   return {
@@ -196,7 +199,8 @@ void SessionConnection::end_login() {
 
 bool SessionConnection::wants_input() const {
   if (is_closing() || shared_.failure) return has_sent_close_ && awaits_close_reply();
-  return !login_pauses_input_ && !has_full_window() && !shared_.requests.backed_up() &&
+  return !login_pauses_input_ && (!has_full_window() || takes_rest_) &&
+         !shared_.requests.backed_up() &&
          (shared_.socket.disconnected() || !shared_.socket.replies_backed_up()) &&
          !is_input_paused();
 }
@@ -225,27 +229,48 @@ bool SessionConnection::has_full_window() const {
          !session->ledger()->has_room(1, 0, 0);
 }
 
+void SessionConnection::admit_input() {
+  Session* const session = has_opened_ ? shared_.link.session() : nullptr;
+  if (shared_.admission.must_wait(router_.core, is_closing() ? nullptr : session, shared_.turn) ||
+      (takes_rest_ && has_full_window() && !is_closing()))
+    return shared_.socket.hold_input();
+  shared_.socket.allow_input(session);
+}
+
+bool SessionConnection::watches_block() const {
+  return shared_.batches.may_block() || shared_.admission.is_waiting() ||
+         (!shared_.delivering && !shared_.batches.empty());
+}
+
 void SessionConnection::watch_block() {
   const TimePoint now = router_.time.now;
   watch_block_at_ = now + kBlockCheckInterval;
   Session* const session = shared_.link.session();
-  if (session == nullptr || !session->ledger()->is_blocked(now)) return;
-  const TimePoint blocked_since = session->ledger()->blocked_since();
-  // A worker acknowledges a job after it has published the result, which then has no other copy.
-  keeps_publishes_ |= session->consumed_at() >= blocked_since;
-  const bool cannot_settle = has_full_window() || is_closing() || may_defer_settlements();
-  const bool is_stuck = cannot_settle && router_.core.has_unsettled(*session);
+  if (session == nullptr || !session->ledger()->is_waiting(now)) return;
   // The socket may not be read, so no event reports its end.
   const bool has_ended =
       shared_.failure || shared_.socket.disconnected() || shared_.socket.peer_has_closed();
+  if (has_ended) {
+    router_.core.on_client_left(*session);
+    // Frames that stay in the input would be lost if the connection failed, and not even counted.
+    takes_rest_ |= shared_.batches.may_block();
+    shared_.delivering = false;
+  }
+  if (!session->ledger()->is_blocked(now)) return;
+  const TimePoint blocked_since = session->ledger()->blocked_since();
+  // A worker acknowledges a job after it has published the result, which then has no other copy.
+  keeps_publishes_ |= session->consumed_at() >= blocked_since;
+  const bool cannot_settle = has_full_window() || shared_.admission.is_waiting() || is_closing() ||
+                             may_defer_settlements();
+  const bool is_stuck = cannot_settle && router_.core.has_unsettled(*session);
   Blockage& blockage = session->blockage();
   if (blockage.stuck_since < blocked_since) blockage = {};  // it is from an earlier wait
   blockage = {.stuck_since = is_stuck ? std::min(blockage.stuck_since, now) : TimePoint::max(),
               .has_failed = shared_.failure.has_value(),
               .is_abandoned = has_ended && !keeps_publishes_};
-  const bool may_drop =
-      !keeps_publishes_ && now >= blocked_since + router_.config.timeouts.shard_unavailable_timeout;
-  if (may_drop && !has_ended && shared_.socket.input_paused() && buffer_.unwritten_bytes() == 0 &&
+  if (now < blocked_since + router_.config.timeouts.shard_unavailable_timeout) return;
+  if (has_ended) return router_.core.release_queues(*session);
+  if (!keeps_publishes_ && shared_.socket.input_paused() && buffer_.unwritten_bytes() == 0 &&
       now >= shared_.socket.last_output_at() + kPeerCheckInterval) {
     // The end of the input may wait behind unread data. A closed socket answers this with a reset.
     write_heartbeat();
@@ -284,7 +309,7 @@ TimePoint SessionConnection::input_deadline() const {
 
 TimePoint SessionConnection::next_work() const {
   return std::min({heartbeat_due_at(), input_deadline(), shared_.requests.next_timer(),
-                   shared_.batches.may_block() ? watch_block_at_ : TimePoint::max(),
+                   shared_.order.next_timer(), watches_block() ? watch_block_at_ : TimePoint::max(),
                    shared_.postponed_failure ? fail_at_.value_or(TimePoint()) : TimePoint::max(),
                    next_deadline()});
 }
@@ -306,6 +331,8 @@ TimePoint SessionConnection::on_timer() {
   if (shared_.socket.input_paused()) last_input_at_ = time.now;
   if (is_closing() || next_work() <= time.now) wake();
   if (time.now - time.recent_pause > input_deadline()) {
+    // One more turn takes the publishes that wait in the input, which a failure would discard.
+    if (shared_.batches.may_block() && !std::exchange(takes_rest_, true)) return next_timer();
     last_input_at_ = time.now;
     on_silence();
   } else if (time.now >= heartbeat_due_at()) {

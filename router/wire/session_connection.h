@@ -31,7 +31,7 @@ struct ProtocolProfile {
 /// heartbeats, and the steps of closing. A subclass supplies the frames. Not thread-safe.
 ///
 /// However a connection ends, the publishes that it has read are carried out first. Only a
-/// publisher that is blocked can lose some. See Blockage.
+/// publisher that is blocked or has left can lose some. See choose_sessions_to_close().
 class SessionConnection : public WireConnection, protected SessionLink::Owner {
  public:
   const BufferedSocket& socket() const final { return shared_.socket; }
@@ -167,7 +167,11 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
 
   /// Returns true if earlier publishes leave no room for another one.
   bool has_full_window() const;
-  /// Updates Session::blockage(), and finds out whether the client of a blocked connection has
+  /// Lets the socket be read further, unless its input would only wait in the router.
+  void admit_input();
+  /// Returns true if watch_block() must run several times per second.
+  bool watches_block() const;
+  /// Updates Session::blockage(), and finds out whether the client of a waiting connection has
   /// gone.
   void watch_block();
   void fail_if_due();
@@ -203,6 +207,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   Duration heartbeat_interval_{};
   Duration input_timeout_{};
   bool keeps_publishes_ = false;  // even if the client goes while they wait
+  bool takes_rest_ = false;       // of the input that was read, because the client has gone
   bool logging_in_ = false;
   bool checks_only_password_ = false;  // in the current login
   bool login_pauses_input_ = false;

@@ -9,8 +9,10 @@
 #include "common/proto_helpers/error_cause.h"
 #include "common/proto_helpers/throttle.h"
 #include "router/catalog/catalog_view.h"
+#include "router/wire/body_admission.h"
 #include "router/wire/buffered_socket.h"
 #include "router/wire/publish_batches.h"
+#include "router/wire/publish_order.h"
 #include "router/wire/request_queue.h"
 #include "router/wire/session_link.h"
 
@@ -28,6 +30,7 @@ class WireContext {
         batches(services.core, services.config.limits, link),
         socket(opened, services, output, link, min_read_ahead),
         requests(services, *this),
+        order(services, *this),
         catalog_(services.catalog),
         time_(services.time) {}
 
@@ -78,7 +81,9 @@ class WireContext {
   SessionLink link;
   PublishBatches batches;
   BufferedSocket socket;
+  BodyAdmission admission;
   RequestQueue requests;
+  PublishOrder order;
 
   /// The virtual host and the user name that the client has given in its login.
   std::string vhost;

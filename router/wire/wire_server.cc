@@ -46,7 +46,10 @@ void WireServer::on_event(tcp::SocketEvent& event) {
     return guard_.begin_handshake(id, services_.time.now);
   if (event.type == tcp::SocketEvent::Type::kSecured) guard_.end_handshake(id, services_.time.now);
   if (event.type == tcp::SocketEvent::Type::kProxied) guard_.set_address(id, event.text);
-  connections_.at(id).connection->on_socket_event(event);
+  Entry& entry = connections_.at(id);
+  // The connection may stay until its publishes are stored, but it has no descriptor any more.
+  if (event.type == tcp::SocketEvent::Type::kClosed && !entry.vhost.empty()) guard_.remove(id);
+  entry.connection->on_socket_event(event);
   wake(id);
 }
 

@@ -6,6 +6,8 @@
 #include <utility>
 
 #include "router/protocols/amqp/errors.h"
+#include "router/publish/extra_keys.h"
+#include "router/rabbitmq/properties.h"
 #include "router/rabbitmq/strings.h"
 
 namespace segue::router::amqp {
@@ -62,6 +64,22 @@ void Channel::on_header(std::string_view payload) {
     return submit(incoming_.method, {incoming_.properties, {}, incoming_.body_size});
   }
   incoming_body_.announce(missing_bytes_);
+  if (missing_bytes_ > BodyAdmission::kMinBytes) announce_body();
+}
+
+void Channel::announce_body() {
+  if (missing_bytes_ <= context_.socket.input().unread().size() || !open_ ||
+      open_->publisher().mode() != Publisher::Mode::kPlain)
+    return;
+  // The errors of an invalid message are reported once it is complete.
+  const Result<Method> method = Method::parse(incoming_.method);
+  v1::MessageHeader header;
+  if (!method || !rabbitmq::read_properties(incoming_.properties, *header.mutable_properties()) ||
+      !read_extra_keys(header))
+    return;
+  header.mutable_exchange()->assign(method->bytes("exchange"));
+  header.mutable_routing_key()->assign(method->bytes("routing-key"));
+  context_.admission.announce(std::move(header), missing_bytes_);
 }
 
 void Channel::on_body(std::string_view payload) {
@@ -70,7 +88,10 @@ void Channel::on_body(std::string_view payload) {
                          MethodId::kBasicPublish);
   }
   missing_bytes_ -= payload.size();
-  if (missing_bytes_ == 0) expects_ = Frame::Type::kMethod;
+  if (missing_bytes_ == 0) {
+    expects_ = Frame::Type::kMethod;
+    context_.admission.finish();
+  }
   if (!keeps_body_) return;
   if (payload.size() == incoming_.body_size) {
     incoming_body_.announce(0);

@@ -67,6 +67,8 @@ class Channel {
 
   void on_method(std::string_view payload);
   void on_header(std::string_view payload);
+  /// Tells BodyAdmission where the incoming message will go.
+  void announce_body();
   void on_body(std::string_view payload);
   void submit(std::string_view method, const Content& content);
   /// See OpenChannel::execute().

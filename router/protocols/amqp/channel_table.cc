@@ -64,6 +64,11 @@ void ChannelTable::on_session_frame(const v1::RouterFrame& frame, const SharedBy
 }
 
 void ChannelTable::run() {
+  if (context_.order.take_due()) {
+    for (const auto& [number, channel] : channels_) {
+      if (!channel.idle()) context_.runnable.insert(number);
+    }
+  }
   if (!context_.awaiting_output.empty() &&
       (!context_.delivering || !context_.socket.replies_backed_up())) {
     context_.runnable.merge(std::exchange(context_.awaiting_output, {}));

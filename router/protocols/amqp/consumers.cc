@@ -117,6 +117,15 @@ Step Consumers::cancel(std::string_view tag) {
   return Step::kRetryLater;
 }
 
+OperationScope Consumers::scope_of_cancel(std::string_view tag) const {
+  const auto found = numbers_.find(tag);
+  if (found == numbers_.end()) return {};
+  const std::uint64_t number = found->second;
+  return {.queue = number == reply_consumer_ ? addressed_queue(reply_address_)
+                                             : std::string_view(consumers_.at(number).queue),
+          .may_unbind = context_.auto_delete_consumers.contains(number)};
+}
+
 Step Consumers::cancel_all() {
   for (const auto& [number, consumer] : consumers_) start_cancel(number, /*hand_over=*/false);
   if (!consumers_.empty() || requests_ > 0) return Step::kRetryLater;

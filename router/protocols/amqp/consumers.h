@@ -45,6 +45,8 @@ class Consumers {
   /// it waits for the requeued deliveries.
   Step cancel(std::string_view tag);
   Step cancel_all();
+  /// Returns the scope of cancel(), which is valid until the consumers change.
+  OperationScope scope_of_cancel(std::string_view tag) const;
   /// Handles a cancellation by the broker.
   void on_cancelled(std::uint64_t number);
   /// Stops writing to the client, because the broker has closed the channel.

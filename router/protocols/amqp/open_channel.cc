@@ -39,9 +39,11 @@ Result<Step> OpenChannel::call(const Method& method, const MakeRequest& make_req
     return Step::kRetryLater;
   }
   // The request must see the channel's earlier publishes and settlements.
-  if (!publisher_.idle()) return Step::kRetryLater;
   v1::Request request;
-  SEGUE_RETURN_IF_ERROR(make_request(request));
+  const Status made = make_request(request);
+  if (!publisher_.idle() && context_.order.must_wait(number_, scope_of(request)))
+    return Step::kRetryLater;
+  SEGUE_RETURN_IF_ERROR(made);
   context_.batches.flush();  // for a get, those of the other channels count too
   context_.link.flush_settlements();
   awaits_reply_ = true;
@@ -178,7 +180,9 @@ Result<Step> OpenChannel::consume(const Method& method) {
 
 Step OpenChannel::cancel(const Method& method) {
   const std::string_view tag = method.bytes("consumer-tag");
-  if (!publisher_.idle() || consumers_.cancel(tag) == Step::kRetryLater) return Step::kRetryLater;
+  if (!publisher_.idle() && context_.order.must_wait(number_, consumers_.scope_of_cancel(tag)))
+    return Step::kRetryLater;
+  if (consumers_.cancel(tag) == Step::kRetryLater) return Step::kRetryLater;
   return answer(method, MethodId::kBasicCancelOk, {tag});
 }
 

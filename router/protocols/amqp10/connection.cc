@@ -56,7 +56,11 @@ Step Connection::read_frame() {
   if (stage_ == Stage::kSaslHeader || stage_ == Stage::kAmqpHeader) return read_protocol_header();
   InputBuffer& input = context_.socket.input();
   const auto frame = peek_frame(input, stage_ < Stage::kOpen ? kMaxSaslFrameBytes : kMaxFrameBytes);
-  if (frame && !*frame) return Step::kRetryLater;
+  if (frame && !*frame) {
+    if (input.awaited_bytes() > BodyAdmission::kMinBytes && context_.admission.is_idle())
+      on_incomplete_frame();
+    return Step::kRetryLater;
+  }
   const Result<Step> step = frame ? on_frame(**frame) : frame.status();
   if (!step) {
     context_.fail(step.status());
@@ -65,6 +69,15 @@ Step Connection::read_frame() {
   awaits_release_ = *step == Step::kRetryLater;
   if (!awaits_release_) input.consume((*frame)->size);
   return *step;
+}
+
+void Connection::on_incomplete_frame() {
+  const std::optional<Frame> frame = incomplete_transfer(context_.socket.input());
+  const auto session = frame ? sessions_.find(frame->channel) : sessions_.end();
+  if (session == sessions_.end()) return;
+  Composite fields(frame->performative);
+  if (Link* const link = session->second.find(fields.required_number(0)))
+    link->on_transfer_start(fields, frame->payload, frame->size);
 }
 
 Step Connection::read_protocol_header() {

@@ -38,6 +38,8 @@ class Connection final : public SessionConnection {
   Step read_protocol_header();
   /// Returns kRetryLater if the frame must wait until a link or a session has closed.
   Result<Step> on_frame(const Frame& frame);
+  /// Passes the start of a large frame to its link, if it is a transfer.
+  void on_incomplete_frame();
   Status on_sasl_init(const Value& performative);
   Status on_open(const Value& performative);
   Result<Step> on_begin(const Frame& frame);

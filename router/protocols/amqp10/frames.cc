@@ -45,6 +45,21 @@ Result<std::optional<Frame>> peek_frame(InputBuffer& input, std::size_t max_byte
   return std::optional(Frame{size, type == 1, channel, performative, body.rest()});
 }
 
+std::optional<Frame> incomplete_transfer(const InputBuffer& input) {
+  Reader reader(input.unread());
+  const std::size_t size = reader.number(4);
+  const std::size_t body_offset = 4 * reader.number(1);
+  const bool is_sasl = reader.number(1) == 1;
+  const auto channel = static_cast<std::uint16_t>(reader.number(2));
+  if (!reader.ok()) return std::nullopt;
+  reader.bytes(body_offset - kFrameHeaderBytes);
+  const Value performative = Value::read(reader);
+  if (performative.descriptor() != Descriptor::kTransfer ||
+      performative.type() != Value::Type::kList || !performative.is_well_formed())
+    return std::nullopt;
+  return Frame{size, is_sasl, channel, performative, reader.rest()};
+}
+
 std::size_t FrameWriter::begin_frame(bool is_sasl, std::uint16_t channel) {
   char header[kFrameHeaderBytes] = {0, 0, 0, 0, kFrameHeaderBytes / 4, is_sasl};
   store_number(header + 6, channel, 2);

@@ -29,6 +29,10 @@ struct Frame {
 /// or kDecodeError if it is malformed, or larger than `max_bytes`.
 Result<std::optional<Frame>> peek_frame(InputBuffer& input, std::size_t max_bytes);
 
+/// Returns the frame for which peek_frame() has just returned nullopt, with the start of its
+/// payload. Returns nullopt unless it is a transfer whose performative is complete and well-formed.
+std::optional<Frame> incomplete_transfer(const InputBuffer& input);
+
 class FrameWriter : public OutputBuffer {
  public:
   void protocol_header(std::string_view header) {

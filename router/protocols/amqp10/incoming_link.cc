@@ -31,6 +31,12 @@ Status IncomingLink::begin_delivery(Composite& fields) {
   return {};
 }
 
+void IncomingLink::on_transfer_start(Composite& fields, std::string_view start,
+                                     std::size_t frame_bytes) {
+  if (is_closing() || current_ || !fields.flag(4)) return;
+  on_first_part(start, fields.flag(5) ? 0 : frame_bytes);
+}
+
 Status IncomingLink::on_transfer(Composite& fields, std::string_view payload) {
   // Allows the smallest frames that the specification permits.
   constexpr std::uint64_t kMinMeanFrameBytes = 256;
@@ -54,7 +60,11 @@ Status IncomingLink::on_transfer(Composite& fields, std::string_view payload) {
   if (++frames_ > kSpareFrames + partial_.size() / kMinMeanFrameBytes)
     return Status(Code::kResourceError, "the message has too many frames; send larger ones");
   if (has_more || !partial_.empty()) partial_.append(payload, expected_bytes_);
-  if (has_more && !is_aborted) return {};
+  if (has_more && !is_aborted) {
+    if (frames_ == 1 && current_->is_settled && context_.admission.is_idle())
+      on_first_part(payload, /*bytes=*/0);
+    return {};
+  }
   const Delivery delivery = *std::exchange(current_, std::nullopt);
   std::string assembled = partial_.take();
   if (is_aborted) return {};

@@ -24,6 +24,7 @@ class IncomingLink : public Link {
 
   void on_flow(const LinkFlow& flow) final;
   Status on_transfer(Composite& fields, std::string_view payload) final;
+  void on_transfer_start(Composite& fields, std::string_view start, std::size_t frame_bytes) final;
   std::uint64_t memory_bytes() const override {
     return Link::memory_bytes() + partial_.memory_bytes();
   }
@@ -31,6 +32,8 @@ class IncomingLink : public Link {
  protected:
   /// Tops up the credit to `limit` minus the `unfinished` deliveries, once half of it is free.
   void grant_credit(std::uint32_t limit, std::size_t unfinished);
+  /// Sees the start of an incomplete pre-settled message. `bytes` is 0 if its size is not known.
+  virtual void on_first_part(std::string_view /*part*/, std::size_t /*bytes*/) {}
   /// Takes a complete message. An error detaches the link.
   virtual Status on_message(Delivery delivery, BodyView message) = 0;
 

@@ -91,7 +91,34 @@ void append_header_section(std::string& to, const v1::Properties& properties, bo
   });
 }
 
+Status read_route(const rabbitmq::Address* target, const Sections& sections,
+                  v1::MessageHeader& header) {
+  Result<rabbitmq::Address> own = rabbitmq::Address();
+  if (target == nullptr) {
+    own = address_in(sections.properties);
+    SEGUE_RETURN_IF_ERROR(own.status());
+    target = &*own;
+  }
+  header.set_exchange(target->exchange);
+  header.set_routing_key(target->routing_key);
+  return read_cc_keys(sections.annotations.find(kCcAnnotation), header);
+}
+
 }  // namespace
+
+std::optional<v1::MessageHeader> routing_header(const rabbitmq::Address* target,
+                                                std::string_view start) {
+  // The body is the first section that is cut off.
+  std::size_t complete = 0;
+  for (Reader reader(start); !reader.at_end() && reader.ok();)
+    complete += Value::read(reader).encoded().size();
+  const Result<Sections> sections = Sections::split(start.substr(0, complete));
+  v1::MessageHeader header;
+  if (!sections || !read_sections(*sections, *header.mutable_properties()) ||
+      !read_route(target, *sections, header))
+    return std::nullopt;
+  return header;
+}
 
 Result<PublishConverter::Converted> PublishConverter::convert(const Session& session,
                                                               const rabbitmq::Address* target,
@@ -148,15 +175,7 @@ Status PublishConverter::read_header(const rabbitmq::Address* target, const Sect
   if (sections.body_kind != Descriptor::kData)
     properties.mutable_type()->assign(rabbitmq::kEncodedBodyType);
   properties.set_amqp10_encoding(encoding_);
-  Result<rabbitmq::Address> own = rabbitmq::Address();
-  if (target == nullptr) {
-    own = address_in(sections.properties);
-    SEGUE_RETURN_IF_ERROR(own.status());
-    target = &*own;
-  }
-  header_.set_exchange(target->exchange);
-  header_.set_routing_key(target->routing_key);
-  return read_cc_keys(sections.annotations.find(kCcAnnotation), header_);
+  return read_route(target, sections, header_);
 }
 
 Status PublishConverter::check_header(const Session& session, RoutingBudget& turn) const {

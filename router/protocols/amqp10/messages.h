@@ -17,6 +17,11 @@
 
 namespace segue::router::amqp10 {
 
+/// Returns the exchange, the routing key and the properties of a message of which only the `start`
+/// has arrived. Returns nullopt if the start is malformed, or lacks an address that it needs.
+std::optional<v1::MessageHeader> routing_header(const rabbitmq::Address* target,
+                                                std::string_view start);
+
 /// Converts and checks a published message. All connections share one instance. Not thread-safe.
 class PublishConverter {
  public:

@@ -63,6 +63,11 @@ bool Publisher::target_is_deleted() const {
          context_.find_queue(addressed_queue(target_->routing_key)) == nullptr;
 }
 
+void Publisher::on_first_part(std::string_view part, std::size_t bytes) {
+  if (auto header = routing_header(target_ ? &*target_ : nullptr, part))
+    context_.admission.announce(*std::move(header), bytes);
+}
+
 Status Publisher::on_message(Delivery delivery, BodyView message) {
   const Session* const session = context_.link.session();
   if (session == nullptr) return {};  // the connection is about to close

@@ -36,6 +36,7 @@ class Publisher final : public IncomingLink {
 
   /// Accepts the link if the user may publish to its target, and the target exists.
   Status check_target();
+  void on_first_part(std::string_view part, std::size_t bytes) override;
   Status on_message(Delivery delivery, BodyView message) override;
   void advance() override;
   Step wind_down() override { return pending_.empty() ? Step::kDone : Step::kRetryLater; }

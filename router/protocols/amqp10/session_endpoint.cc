@@ -92,6 +92,10 @@ Link* SessionEndpoint::attached_link(std::uint32_t handle) {
 Result<Step> SessionEndpoint::on_frame(const Frame& frame) {
   const Descriptor type = frame.performative.descriptor();
   Composite fields(frame.performative);
+  // A message ends with a transfer that has no `more` or is `aborted`, even if its link has ended.
+  if (!context_.admission.is_idle() && type == Descriptor::kTransfer &&
+      (!fields.flag(5) || fields.flag(9)))
+    context_.admission.finish();
   if (type == Descriptor::kEnd) {
     is_released_ = true;
     stop(/*in_order=*/fields[0].is_null());

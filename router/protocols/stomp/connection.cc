@@ -56,7 +56,8 @@ Connection::Connection(const WireServices& services, const tcp::SocketEvent& ope
 
 bool Connection::is_input_paused() const {
   return !context_.requests.empty() || context_.receipts.backed_up() ||
-         transactions_.is_settling() || (awaits_confirms_ && !context_.batches.empty());
+         transactions_.is_settling() || awaits_order_ ||
+         (awaits_confirms_ && !context_.batches.empty());
 }
 
 Step Connection::read_frame() {
@@ -66,7 +67,13 @@ Step Connection::read_frame() {
   const Result<const Frame*> frame =
       reader_.peek(input, context_.output.version(), has_opened() ? limits : kLimitsBeforeLogin);
   if (!frame) context_.fail(frame.status());
-  if (!frame || *frame == nullptr) return Step::kRetryLater;
+  if (!frame || *frame == nullptr) {
+    if (frame && input.awaited_bytes() > BodyAdmission::kMinBytes && context_.admission.is_idle() &&
+        reader_.head() != nullptr)
+      publisher_.announce(*reader_.head(), reader_.content_length().value_or(0));
+    return Step::kRetryLater;
+  }
+  context_.admission.finish();
   context_.spend(reader_.memory_bytes());  // grows with the number and the size of the headers
   awaits_confirms_ = false;
   const Result<Step> step = execute(**frame);
@@ -97,9 +104,8 @@ Result<Step> Connection::execute(const Frame& frame) {
     return committed;
   }
   if (command == "SUBSCRIBE" || command == "UNSUBSCRIBE") {
-    // A change of bindings must not overtake the earlier publishes.
-    awaits_confirms_ = !context_.batches.empty();
-    if (awaits_confirms_) return Step::kRetryLater;
+    awaits_order_ = !context_.batches.empty() && subscriptions_.must_wait(frame);
+    if (awaits_order_) return Step::kRetryLater;
     publisher_.forget();
     return command == "SUBSCRIBE" ? subscriptions_.subscribe(frame)
                                   : finished(subscriptions_.unsubscribe(frame));
@@ -114,14 +120,20 @@ Result<Step> Connection::execute(const Frame& frame) {
 }
 
 void Connection::advance() {
+  if (context_.order.take_due()) awaits_order_ = false;
   publisher_.forget();
   if (transactions_.empty()) subscriptions_.release_ended();
   // The frames of a client that has left may still wait, and must not cost it further messages.
   if (!context_.delivering) subscriptions_.stop();
+  // The session stays for as long as its publishes wait, and must not keep deliveries from others.
+  if (is_closing() && context_.has_waiting_publishes()) subscriptions_.release_all();
 }
 
 void Connection::on_session_frame(v1::RouterFrame& frame, const SharedBytes& /*bodies*/) {
-  if (frame.has_confirm()) publisher_.on_confirm(frame.confirm());
+  if (frame.has_confirm()) {
+    publisher_.on_confirm(frame.confirm());
+    awaits_order_ = false;
+  }
   if (frame.has_consumer_cancelled()) subscriptions_.on_cancelled(frame.consumer_cancelled());
 }
 

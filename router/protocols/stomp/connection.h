@@ -46,6 +46,7 @@ class Connection final : public SessionConnection {
   std::chrono::milliseconds input_interval_{};
   std::optional<std::string> last_receipt_;  // of the DISCONNECT
   bool awaits_confirms_ = false;
+  bool awaits_order_ = false;  // see PublishOrder
 };
 
 }  // namespace segue::router::stomp

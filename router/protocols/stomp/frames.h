@@ -68,6 +68,9 @@ class FrameReader {
   /// until consume() is called, and its body is valid until the input changes. After an error,
   /// nothing more can be read.
   Result<const Frame*> peek(InputBuffer& input, Version version, const Limits& limits);
+  /// Returns the incomplete frame without its body, or null if its headers are incomplete too.
+  const Frame* head() const { return body_start_ == 0 ? nullptr : &frame_; }
+  std::optional<std::uint64_t> content_length() const { return content_length_; }
   /// Requires that peek() has returned a frame.
   void consume(InputBuffer& input);
   std::size_t memory_bytes() const {

@@ -48,6 +48,19 @@ Status Publisher::check(v1::MessageHeader& header) const {
   return error ? rabbitmq::translate_error(*error, context_.vhost) : Status();
 }
 
+void Publisher::announce(const Frame& head, std::uint64_t bytes) {
+  if (head.command != "SEND" || head.find("receipt") != nullptr ||
+      head.find("transaction") != nullptr)
+    return;
+  // The errors of an invalid frame are reported once it is complete.
+  Result<Destination> destination = destination_of(head);
+  v1::MessageHeader header;
+  if (!destination || !read_properties(head, *header.mutable_properties())) return;
+  header.set_exchange(std::move(destination->exchange));
+  header.set_routing_key(std::move(destination->key));
+  context_.admission.announce(std::move(header), bytes);
+}
+
 void Publisher::publish(std::string_view header, BodyView body, const std::string* receipt,
                         Origin origin) {
   const bool is_awaited = receipt != nullptr || origin == Origin::kTransaction;

@@ -21,6 +21,8 @@ class Publisher {
   Result<Step> convert(const Frame& send);
   /// Returns the serialized MessageHeader of the last convert(). Requires that it has succeeded.
   const std::string& header() const { return last_->serialized; }
+  /// Tells BodyAdmission where an incomplete frame will go, if it is a SEND that nobody awaits.
+  void announce(const Frame& head, std::uint64_t bytes);
   /// Publishes a message, and adds its receipt unless that is null.
   void publish(std::string_view header, BodyView body, const std::string* receipt, Origin origin);
   /// Closes the connection if a publish was rejected, because STOMP has no negative receipt.

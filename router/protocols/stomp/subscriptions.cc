@@ -77,6 +77,25 @@ std::function<void()> receipt_for(const Frame& frame, Receipts& receipts) {
 
 }  // namespace
 
+bool Subscriptions::must_wait(const Frame& frame) const {
+  const auto must_wait_with = [&](const OperationScope& scope) {
+    return context_.order.must_wait(/*channel=*/std::nullopt, scope);
+  };
+  // An invalid frame has no effect, and its error waits in Receipts.
+  if (frame.command == "UNSUBSCRIBE") {
+    const Result<std::string> name = subscription_name(frame);
+    const auto found = name ? by_name_.find(*name) : by_name_.end();
+    if (found == by_name_.end()) return must_wait_with({});
+    return must_wait_with(
+        {.queue = addressed_queue(consumers_.at(found->second).queue), .may_unbind = true});
+  }
+  const Result<Destination> destination = destination_of(frame);
+  if (!destination) return must_wait_with({});
+  if (destination->exchange.empty()) return must_wait_with({.queue = destination->key});
+  const std::string queue = subscription_queue(frame, destination->key);
+  return must_wait_with({.queue = queue, .exchange = destination->exchange});
+}
+
 // ---- subscribing
 
 Result<Step> Subscriptions::subscribe(const Frame& frame) {
@@ -285,12 +304,22 @@ void Subscriptions::end(std::uint64_t consumer) {
 void Subscriptions::release_ended() {
   for (const std::uint64_t consumer : std::exchange(ended_, {})) {
     const auto entry = consumers_.extract(consumer);
-    std::vector<DeliveryTags::Run> runs;
-    for (const auto& [first, last] : entry.mapped().unsettled.ranges())
-      runs.push_back({consumer, {first, last}, last});
-    unsettled_ranges_ -= runs.size();
-    context_.link.return_unsettled(runs, /*in_order=*/entry.mapped().is_unsubscribed);
+    release(consumer, entry.mapped(), /*in_order=*/entry.mapped().is_unsubscribed);
   }
+}
+
+void Subscriptions::release_all() {
+  for (auto& [consumer, subscription] : consumers_)
+    release(consumer, subscription, context_.closes_in_order);
+}
+
+void Subscriptions::release(std::uint64_t consumer, Subscription& subscription, bool in_order) {
+  std::vector<DeliveryTags::Run> runs;
+  for (const auto& [first, last] : subscription.unsettled.ranges())
+    runs.push_back({consumer, {first, last}, last});
+  subscription.unsettled = {};
+  unsettled_ranges_ -= runs.size();
+  context_.link.return_unsettled(runs, in_order);
 }
 
 void Subscriptions::stop() {

@@ -24,6 +24,8 @@ class Subscriptions {
 
   explicit Subscriptions(Context& context) : context_(context) {}
 
+  /// Returns PublishOrder::must_wait() for a SUBSCRIBE or an UNSUBSCRIBE.
+  bool must_wait(const Frame& frame) const;
   /// Returns kRetryLater if the frame must be repeated after a request.
   Result<Step> subscribe(const Frame& frame);
   Status unsubscribe(const Frame& frame);
@@ -41,6 +43,8 @@ class Subscriptions {
   /// Forgets the ended subscriptions, and requeues their unacknowledged messages. Requires that no
   /// transaction holds an Acknowledgement.
   void release_ended();
+  /// Requeues all unacknowledged deliveries. Requires stop(), and that no ACK can follow.
+  void release_all();
   /// Cancels the consumers of a connection that closes. Their messages can still be settled.
   void stop();
   void clear();
@@ -74,6 +78,7 @@ class Subscriptions {
                      v1::Request request, Callback done);
   void cancel(std::uint64_t consumer, const Callback& done);
   void end(std::uint64_t consumer);
+  void release(std::uint64_t consumer, Subscription& subscription, bool in_order);
   /// Parses a serialized header into `header`, and returns the lines that its messages have in
   /// common.
   std::string convert_header(std::string_view serialized, v1::MessageHeader& header) const;

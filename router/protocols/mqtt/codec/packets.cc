@@ -226,6 +226,12 @@ Outcome translate(const v1::Error& error) {
       cause.arguments().empty() ? 0 : parse_integer<std::uint64_t>(cause.arguments(0)).value_or(0);
   if (cause.reason() == Cause::VHOST_FULL)
     return {Reason::kQuotaExceeded, error.text(), Outcome::Full::kVhost, {}, number};
+  if (cause.reason() == Cause::QUEUE_STOPPED) {
+    return {.reason = Reason::kServerUnavailable,
+            .text = error.text(),
+            .full = Outcome::Full::kQueue,
+            .queue = QueueId(number)};
+  }
   if (cause.reason() == Cause::DISK_FULL && cause.arguments_size() == 1) {
     return {Reason::kServerUnavailable, error.text(), Outcome::Full::kDisk,
             ShardId(static_cast<std::uint16_t>(number))};

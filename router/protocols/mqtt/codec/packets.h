@@ -76,13 +76,14 @@ inline bool is_temporary(Reason reason) {
 /// A reason code, and an explanation for the client and the log.
 struct Outcome {
   /// What has no space left, if that is the cause.
-  enum class Full : std::uint8_t { kNothing, kDisk, kVhost };
+  enum class Full : std::uint8_t { kNothing, kDisk, kVhost, kQueue };
 
   Reason reason = Reason::kSuccess;
   std::string text = {};
   Full full = Full::kNothing;
   ShardId shard = {};              // for kDisk, a shard on that disk
   std::uint64_t needed_bytes = 0;  // for kVhost, the size of the copies that did not fit, or 0
+  QueueId queue = {};              // for kQueue, the queue that is stopped
   /// See router::is_retryable().
   bool is_retryable = reason == Reason::kServerUnavailable || reason == Reason::kShuttingDown;
 };

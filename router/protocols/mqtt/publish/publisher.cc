@@ -2,6 +2,7 @@
 
 #include "common/names/mqtt_names.h"
 #include "common/names/mqtt_topics.h"
+#include "common/proto_helpers/throttle.h"
 #include "router/base/errors.h"
 #include "router/catalog/connection_fences.h"
 #include "router/rabbitmq/rules.h"
@@ -255,8 +256,13 @@ void Publisher::leave_unacknowledged(const Reply& reply) {
 void Publisher::check_space() {
   check_space_at_ = context_.services.time.now + kSpaceCheckInterval;
   const auto shortage = lasting_shortage(context_.services, context_.client.vhost, *shortage_);
-  if (const Session* const session = context_.link.session(); session != nullptr && shortage)
-    return session->ledger()->report_throttle(*shortage, context_.services.time.now);
+  if (const Session* const session = context_.link.session(); session != nullptr && shortage) {
+    const v1::Throttle cause =
+        *shortage == v1::THROTTLE_BACKLOG
+            ? context_.services.core.stopped_queues().throttle(*session, shortage_->queue)
+            : make_throttle(*shortage);
+    return session->ledger()->report_throttle(cause, context_.services.time.now);
+  }
   context_.fail({Reason::kServerUnavailable,
                  "publishes were refused for lack of space, which is available again; reconnect "
                  "and resend the unacknowledged ones"});

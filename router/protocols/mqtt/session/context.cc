@@ -10,6 +10,9 @@ std::optional<v1::ThrottleReason> lasting_shortage(const Services& services,
                                                    const Outcome& refusal) {
   if (refusal.full == Outcome::Full::kDisk && services.core.has_full_disk(refusal.shard))
     return v1::THROTTLE_DISK_ALARM;
+  if (refusal.full == Outcome::Full::kQueue &&
+      services.core.stopped_queues().is_stopped(refusal.queue))
+    return v1::THROTTLE_BACKLOG;
   const VhostUsage& usage = services.core.vhost_usage();
   if (refusal.full == Outcome::Full::kVhost &&
       (usage.refusal(vhost) != nullptr || !usage.check_copies(vhost, refusal.needed_bytes)))
