@@ -6,6 +6,7 @@
 
 #include "common/catalog/replica_sets.h"
 #include "common/process/descriptor_limit.h"
+#include "node/shards/host/backlog_monitor.h"
 
 namespace segue::node {
 namespace {
@@ -23,6 +24,7 @@ Reactor::Reactor(Parts parts, Duration shutdown_timeout)
     : parts_(parts),
       shutdown_timeout_(shutdown_timeout),
       declare_waits_(parts.catalog.self()),
+      backlogs_(parts.memory.backlogs()),
       now_(parts.clock.now()),
       started_(now_) {
   report_state();
@@ -51,6 +53,10 @@ bool Reactor::run_iteration() {
   }
   take_commits();
   if (now_ >= next_tick_) tick();
+  if (backlogs_.is_due(now_) && backlogs_.step(parts_.catalog.state(), parts_.catalog.is_current(),
+                                               parts_.catalog.self(), now_)) {
+    report_state();
+  }
   if (now_ >= declare_waits_.next_sample()) sample_declare_waits();
 
   // If the write-ahead log was idle, records may commit at once. Their deliveries then leave
@@ -136,7 +142,10 @@ void Reactor::report_state() {
   static const unsigned kProcessors = std::thread::hardware_concurrency();
   state.mutable_capacity()->set_processors(kProcessors);
   state.mutable_capacity()->set_descriptors(descriptors_for_connections(/*reserved=*/0));
+  if (!reported_blocked_) alarm_began_ = now_;
   reported_blocked_ = parts_.memory.blocked();
+  const Duration alarm_time = reported_blocked_ ? now_ - alarm_began_ : Duration::zero();
+  state.set_alarm_ms(static_cast<std::uint64_t>(alarm_time / std::chrono::milliseconds(1)));
   reported_links_ = parts_.links.accepted_links();
   parts_.links.describe_routers(state);
   parts_.links.lost_routers().describe(parts_.catalog.state().routers(), now_, state);

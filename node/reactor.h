@@ -82,11 +82,13 @@ class Reactor {
   std::uint64_t resident_bytes_ = 0;
   TrafficMeter client_publishes_;
   DeclareWaits declare_waits_;
+  BacklogMonitor& backlogs_;
   TimePoint now_;
   TimePoint started_;
   TimePoint next_tick_{};
   bool catalog_committed_ = false;  // the effects of a catalog change take another iteration
   bool reported_blocked_ = false;
+  TimePoint alarm_began_{};  // valid while `reported_blocked_`
   bool reported_leading_ = false;
   bool reported_reaching_leader_ = false;
   CatalogIndex last_reported_index_;

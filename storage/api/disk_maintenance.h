@@ -59,6 +59,9 @@ struct DiskStats {
   /// Increases when the WAL is idle, and a checkpoint of all changed shards would let it shrink.
   std::uint64_t wal_shrink_requests = 0;
   std::uint64_t free_bytes = 0;  // free space on the file system; refreshed about once a second
+  /// The approximate size of the messages that were passed to store(), and may not have been in
+  /// their files when `free_bytes` was measured.
+  std::uint64_t unmeasured_bytes = 0;
   /// True if the WAL is nearly full. It then refuses publishes but still accepts acks.
   bool wal_space_low = false;
   bool wal_out_of_space = false;  // true if the WAL is nearly full and cannot create another file

@@ -226,7 +226,10 @@ void FileDiskDataCenter::prepare_wal_files() {
                             wal_->prepare_files();
                             return Step::kDone;
                           },
-                          [this] { preparing_wal_files_ = false; }});
+                          [this] {
+                            preparing_wal_files_ = false;
+                            on_space_taken(options_.wal_file_bytes);
+                          }});
 }
 
 void FileDiskDataCenter::refresh_free_bytes(TimePoint time) {
@@ -240,10 +243,16 @@ void FileDiskDataCenter::refresh_free_bytes(TimePoint time) {
                             if (bytes.is_ok()) *free = *bytes;
                             return Step::kDone;
                           },
-                          [this, free] {
+                          [this, free, written = written_bytes_] {
                             refreshing_free_bytes_ = false;
+                            measured_bytes_ = written;
                             if (*free) set_free_bytes(**free);
                           }});
+}
+
+void FileDiskDataCenter::on_space_taken(std::uint64_t bytes) {
+  constexpr std::uint64_t kNoticeableFraction = 64;
+  if (bytes > free_bytes_ / kNoticeableFraction) free_bytes_refreshed_.reset();
 }
 
 void FileDiskDataCenter::set_free_bytes(std::uint64_t bytes) {
@@ -262,7 +271,16 @@ void FileDiskDataCenter::set_free_bytes(std::uint64_t bytes) {
 
 void FileDiskDataCenter::store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
                                std::function<void(Status)> done) {
-  segments_.store(shard, queue, std::move(runs), std::move(done));
+  std::uint64_t bytes = 0;
+  for (const MessageRun& run : runs)
+    bytes += run.body_bytes() + run.count * run.batch->overhead_per_message();
+  submitted_bytes_ += bytes;
+  segments_.store(shard, queue, std::move(runs),
+                  [this, bytes, done = std::move(done)](Status status) {
+                    written_bytes_ += bytes;
+                    on_space_taken(written_bytes_ - measured_bytes_);
+                    done(std::move(status));
+                  });
 }
 
 void FileDiskDataCenter::load(QueueId queue, Sequence from, Sequence through, std::size_t max_bytes,
@@ -454,6 +472,7 @@ void FileDiskDataCenter::run_in_background(std::function<void()> work, std::func
 DiskStats FileDiskDataCenter::stats() const {
   DiskStats stats;
   stats.free_bytes = free_bytes_;
+  stats.unmeasured_bytes = submitted_bytes_ - measured_bytes_;
   stats.quarantined = segments_.worker().quarantine.count();
   if (wal_ == nullptr) return stats;
   if (collector_) stats.gc = collector_->stats();

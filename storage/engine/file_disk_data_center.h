@@ -130,6 +130,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   void begin_log_ends();
   void end_log_ends(const LogEndsWritten& written);
   void refresh_free_bytes(TimePoint time);
+  /// Brings the next refresh forward if `bytes` are a noticeable part of the free space.
+  void on_space_taken(std::uint64_t bytes);
   /// Records the free space, and decides whether to keep the reserves.
   void set_free_bytes(std::uint64_t bytes);
   void report_damage();
@@ -174,6 +176,11 @@ class FileDiskDataCenter final : public DiskDataCenter {
   bool refreshing_free_bytes_ = false;
   std::optional<TimePoint> free_bytes_refreshed_;
   std::uint64_t free_bytes_ = 0;
+  // Running totals of the bytes that were passed to store(), that it has written, and that it had
+  // written when `free_bytes_` was measured.
+  std::uint64_t submitted_bytes_ = 0;
+  std::uint64_t written_bytes_ = 0;
+  std::uint64_t measured_bytes_ = 0;
   bool reserving_ = true;
 };
 

@@ -43,6 +43,10 @@ bool same_notice(const v1::ShardNotice& a, const v1::ShardNotice& b) {
          a.problem() == b.problem();
 }
 
+bool same_backlog(const v1::Backlog& a, const v1::Backlog& b) {
+  return a.queue_id() == b.queue_id() && a.allowance_bytes() == b.allowance_bytes();
+}
+
 const char* kind_name(v1::PeerKind kind) {
   switch (kind) {
     case v1::PEER_KIND_ROUTER:
@@ -422,6 +426,7 @@ void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
                       state.refuses_publishes() != state_.refuses_publishes() ||
                       state.etcd_problem() != state_.etcd_problem() ||
                       !std::ranges::equal(state.shards(), state_.shards(), same_notice) ||
+                      !std::ranges::equal(state.backlogs(), state_.backlogs(), same_backlog) ||
                       !std::ranges::equal(state.routers(), state_.routers()) ||
                       state.blocked_reason() != state_.blocked_reason() ||
                       state.has_little_memory() != state_.has_little_memory() ||

@@ -21,6 +21,7 @@
 #include "node/shards/delivery/queue_gets.h"
 #include "node/shards/delivery/settle_handler.h"
 #include "node/shards/delivery/subscriptions.h"
+#include "node/shards/host/backlog_monitor.h"
 #include "node/shards/host/backup_requests.h"
 #include "node/shards/host/host_statistics.h"
 #include "node/shards/host/key_prefix_scan.h"
@@ -62,6 +63,13 @@ std::shared_ptr<const AwaitedKeys> awaited_keys_of(const v1::QueueDefinition& pa
   const auto& hashes = partition.remaining_keys(0).hashes();
   return std::make_shared<AwaitedKeys>(AwaitedKeys{
       resize_key_source(partition), std::vector<std::uint32_t>(hashes.begin(), hashes.end())});
+}
+
+/// Explains the argument of ShardHost::throttle().
+std::string throttle_text(const v1::Throttle& cause) {
+  if (cause.reason() == v1::THROTTLE_CATCH_UP) return "another copy is catching up";
+  return fmt::format("its replica on node {} is short of {}", cause.node(),
+                     cause.reason() == v1::THROTTLE_DISK_ALARM ? "disk space" : "memory");
 }
 
 }  // namespace
@@ -120,6 +128,7 @@ struct DiskBackedParts {
         delays({options.dead_letter_batch_bytes}, disk, damage, queues, shards, memory, gate, clock,
                log),
         length(disk, queues, shards),
+        backlogs(disk, shards, gate, log),
         traffic(queues, shards, subscriptions, output),
         roles({context, shards, damage, tasks, checkpointer, auto_delete, delays, dead_letters,
                subscriptions, gets, traffic, refusing},
@@ -158,6 +167,7 @@ struct DiskBackedParts {
   ExpirySweep expiry;
   DelayScheduler delays;
   MaxLengthEnforcer length;
+  BacklogMonitor backlogs;
   ShardGate traffic;
   RefusedRoutes refusing;
   ShardRoles roles;
@@ -356,6 +366,10 @@ ReplicaHost& MemoryDataCenter::replicas() {
   return parts_->open().roles;
 }
 
+BacklogMonitor& MemoryDataCenter::backlogs() {
+  return parts_->open().backlogs;
+}
+
 // ---- Catalog changes
 
 void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
@@ -540,7 +554,7 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
           : status_error(Code::kShardBlocked, "",
                          fmt::format("shard {} is not accepting publishes: {}", publish.shard(),
                                      parts.gate.closed() ? parts.gate.reason()
-                                     : shard->throttle   ? "another copy is catching up"
+                                     : shard->throttle   ? throttle_text(*shard->throttle)
                                                          : "an earlier publish was refused"));
   if (parts.gate.closed()) {
     confirm.mutable_throttle()->set_reason(alarm_reason(parts.gate.alarm()));
@@ -646,7 +660,8 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   parts.log_publish_limit(disk.gc.publish_limit_bytes_per_second > 0);
   parts.auto_delete.on_tick();
   parts.queues.tracer().traces().on_tick(now);
-  parts.dedupe_memory.on_tick(now, wall_ms);
+  parts.dedupe_memory.on_tick(now, wall_ms, parts.policies);
+  parts.queues.lookahead().on_tick(parts.memory.shares().group_bytes(), now, parts.log);
   open.subscriptions.on_tick();
   open.credit.on_tick();
   open.rates.on_tick();
@@ -792,6 +807,8 @@ v1::NodeState MemoryDataCenter::state() const {
   state.set_vhosts_out_of_keys(parts.queues.count_out_of_keys(parts.memory.shares()));
   for (const v1::KeyPrefix& prefix : parts.with_disk->key_prefixes.largest())
     *state.add_largest_key_prefixes() = prefix;
+  for (const v1::Backlog& backlog : parts.with_disk->backlogs.backlogs())
+    *state.add_backlogs() = backlog;
   state.set_has_little_memory(parts.memory.metadata_nearly_high());
   for (const auto& [id, shard] : parts.with_disk->shards.all()) {
     state.set_cluster_time(

@@ -26,6 +26,7 @@
 
 namespace segue::node {
 
+class BacklogMonitor;
 class ReplicaHost;
 class ShardHost;
 struct HostStatistics;
@@ -99,6 +100,9 @@ class MemoryDataCenter {
   ShardHost& shards();
   /// Returns the interface to replicated shards. Call only after start().
   ReplicaHost& replicas();
+  /// Returns the monitor whose result state() reports. The caller must run its steps. Call only
+  /// after restore().
+  BacklogMonitor& backlogs();
 
   // ---- Catalog changes
 

@@ -191,6 +191,13 @@ TEST_F(ShardRolesTest, AFollowerRefusesBadEntriesAndReportsAFullDisk) {
   EXPECT_EQ(target.host().append(target.entries[0]).code(), Code::kNoSpace);
 }
 
+TEST_F(ShardRolesTest, ARefusalForAFollowersFullDiskNamesThatNode) {
+  source.declare(1);
+  source.host().throttle(kId, make_throttle(v1::THROTTLE_DISK_ALARM, "n3"));
+  const std::string text = source.confirm_of(source.send(1, {1}))->error().text();
+  EXPECT_TRUE(text.ends_with("its replica on node n3 is short of disk space")) << text;
+}
+
 TEST_F(ShardRolesTest, ThrottlingRefusesPublishesUntilTheExportEnds) {
   source.declare(1);
   target.follow(source);
