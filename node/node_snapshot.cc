@@ -11,6 +11,7 @@
 #include "common/catalog/replica_sets.h"
 #include "common/metrics/report.h"
 #include "common/rules/queue_kind.h"
+#include "node/shards/host/backlog_monitor.h"
 #include "storage/directory/data_directory.h"
 
 namespace segue::node {
@@ -44,6 +45,13 @@ NodeSnapshot::NodeSnapshot(Node& node, const ClusterConfig& config, const NodeCo
   declare_waits_.try_emplace(self.id);  // so that the metric exists before the first wait
   for (std::size_t kind = 0; kind < links_.size(); ++kind) {
     links_[kind] = node.links().count_links(static_cast<v1::PeerKind>(kind));
+  }
+  stopped_.try_emplace({"", ""});  // so that the metric exists before the first stop
+  for (const v1::Backlog& backlog : node.memory().backlogs().backlogs()) {
+    const auto* const queue = node.catalog().state().find_queue(QueueId(backlog.queue_id()));
+    if (backlog.allowance_bytes() > 0 || queue == nullptr) continue;
+    const bool is_named = max_queues_ > 0 && !has_private_name(*queue);
+    ++stopped_[{is_named ? queue->vhost() : "", is_named ? queue->name() : ""}];
   }
 }
 
@@ -148,6 +156,9 @@ void NodeSnapshot::write_resources(metrics::Report& report) const {
       .add(host_.metadata_alarm, {{"alarm", "metadata"}})
       .add(host_.disk_alarm && !host_.disk_full, {{"alarm", "disk_busy"}})
       .add(host_.disk_full, {{"alarm", "disk_full"}});
+  report.gauge("segue_node_stopped_queues", "Queues whose backlogs have nearly filled the disk.");
+  for (const auto& [key, count] : stopped_)
+    report.add(count, {{"vhost", key.first}, {"queue", key.second}});
 }
 
 void NodeSnapshot::write_storage(metrics::Report& report) const {

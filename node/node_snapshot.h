@@ -5,6 +5,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/step.h"
@@ -64,6 +65,8 @@ class NodeSnapshot final : public metrics::Snapshot {
   const std::optional<ReplicationStatistics> replication_;
   const std::vector<v1::ReplicaReport> replicas_;  // empty until this node has a replicated shard
 
+  /// The number of stopped queues by virtual host and name, which are empty if they are hidden.
+  std::map<std::pair<std::string, std::string>, std::uint64_t> stopped_;
   QueueId visited_through_{0};
   std::uint64_t queues_ = 0;
   QueueStatistics all_;              // the sum of all queues' gauges, but the highest age

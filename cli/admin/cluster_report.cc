@@ -363,6 +363,12 @@ std::string wait_cause(const v1::ClusterStatusOk& cluster, const v1::BlockedSess
     return fmt::format("virtual host {} is full. Consume its messages, or raise its max_bytes.",
                        in_quotes(blocked.vhost()));
   }
+  if (blocked.cause().reason() == v1::THROTTLE_BACKLOG) {
+    const std::string& queue = blocked.cause().queue();
+    return fmt::format(
+        "the backlog of {} in virtual host {} has nearly filled the disk of node {}.",
+        queue.empty() ? "a queue" : "queue " + in_quotes(queue), in_quotes(blocked.vhost()), node);
+  }
   if (blocked.cause().reason() == v1::THROTTLE_DISK_ALARM)
     return fmt::format("node {} is short of disk space.", node);
   if (blocked.cause().reason() == v1::THROTTLE_MEMORY_ALARM)
@@ -408,8 +414,8 @@ std::string waiting_publishes(const v1::ClusterStatusOk& cluster) {
   std::string out;
   if (held > 0) {
     out += fmt::format(
-        "\nThe routers hold {} with MQTT's QoS 0 for a node that is down or blocked, or for a full "
-        "virtual host.",
+        "\nThe routers hold {} with MQTT's QoS 0 for a node that is down or blocked, for a stopped "
+        "queue, or for a full virtual host.",
         counted(held, "message"));
   }
   for (const auto& [cause, count] : connections) {
@@ -482,6 +488,8 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
     if (alarm.kind == v1::ALARM_CERTIFICATE || alarm.kind == v1::ALARM_KEYS_FULL ||
         alarm.kind == v1::ALARM_MEMORY_WAIT)
       out += fmt::format("\nWarning for {}: {}", printable(alarm.member), alarm.reason);
+    if (alarm.kind == v1::ALARM_QUEUE_STOPPED)
+      out += fmt::format("\nNode {}: {}", printable(alarm.member), alarm.reason);
     if (alarm.kind == v1::ALARM_CATALOG_FULL || alarm.kind == v1::ALARM_ETCD_MEMBER)
       out += "\nWarning: " + alarm.reason;
   }

@@ -44,8 +44,7 @@ Result<std::uint64_t> number_of(const std::string& id) {
 /// Returns text such as "running" or "blocked (disk_alarm on n1)".
 std::string state_text(const v1::Throttle& throttle) {
   if (throttle.reason() == v1::THROTTLE_NONE) return connection_state(throttle);
-  return fmt::format("{} ({}{}{})", connection_state(throttle), throttle_name(throttle.reason()),
-                     throttle.node().empty() ? "" : " on ", throttle.node());
+  return fmt::format("{} ({})", connection_state(throttle), throttle_summary(throttle));
 }
 
 /// Returns the consumer's queue, followed by its STOMP destination if it has one.

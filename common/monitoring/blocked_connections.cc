@@ -75,12 +75,10 @@ std::string BlockedConnections::text() const {
     out += fmt::format("\nVirtual host '{}': {}", printable(sessions.front().vhost()),
                        counted(waiting_messages(sessions), "waiting message"));
     for (const v1::SessionDescription& session : sessions) {
-      const v1::Throttle& cause = session.throttle();
-      out += printable(fmt::format("  {} {}: {}, {}{}{}",
+      out += printable(fmt::format("  {} {}: {}, {}",
                                    short_connection_id(session.router(), session.id()),
                                    client_text(session), counted(session.unconfirmed(), "message"),
-                                   throttle_name(cause.reason()),
-                                   cause.node().empty() ? "" : " on ", cause.node()))
+                                   throttle_summary(session.throttle())))
                  .insert(0, "\n");
     }
   }

@@ -56,6 +56,25 @@ std::string keys_full_reason(const v1::NodeDescription& node) {
                      fmt::join(filters, ", "));
 }
 
+std::string stopped_queues_reason(const v1::NodeDescription& node) {
+  std::vector<std::string> queues;
+  std::uint64_t unnamed = 0;
+  for (const v1::QueueSize& one : node.stopped_queues()) {
+    if (one.queue().empty()) {
+      ++unnamed;
+    } else {
+      queues.push_back(fmt::format("queue {} in virtual host {} ({})",
+                                   in_quotes(one.queue(), kMaxTopicBytes), in_quotes(one.vhost()),
+                                   human_bytes(one.bytes())));
+    }
+  }
+  if (unnamed > 0) queues.push_back(counted(unnamed, queues.empty() ? "queue" : "other queue"));
+  return fmt::format(
+      "its disk is nearly full, so publishes to the largest backlogs are stopped: {}. Consume or "
+      "purge their messages, lower a stream's retention, or enlarge the volume",
+      fmt::join(queues, ", "));
+}
+
 std::string catalog_full_reason(const v1::ClusterStatusOk& cluster) {
   const std::string text =
       "the catalog is full or nearly full, so new queues, bindings and MQTT sessions may be "
@@ -87,6 +106,8 @@ void add_node_alarms(const v1::ClusterStatusOk& cluster, const v1::NodeDescripti
   if (node.blocked_by() != v1::ALARM_NONE) {
     alarms.push_back({node.blocked_by(), node.id(), node.blocked_reason(), true});
   }
+  if (!node.stopped_queues().empty())
+    alarms.push_back({v1::ALARM_QUEUE_STOPPED, node.id(), stopped_queues_reason(node), true});
   if (!node.slow_reason().empty()) {
     alarms.push_back({v1::ALARM_SLOW_NODE, node.id(), node.slow_reason(), false});
   }
@@ -415,7 +436,8 @@ bool degraded(const v1::ClusterStatusOk& cluster) {
   return std::ranges::any_of(alarms_of(cluster), [](const Alarm& alarm) {
     return alarm.kind == v1::ALARM_UNDER_REPLICATED || alarm.kind == v1::ALARM_ETCD ||
            alarm.kind == v1::ALARM_ETCD_MEMBER || alarm.kind == v1::ALARM_SLOW_NODE ||
-           alarm.kind == v1::ALARM_COPY_SET_ASIDE || alarm.kind == v1::ALARM_MEMORY_WAIT;
+           alarm.kind == v1::ALARM_COPY_SET_ASIDE || alarm.kind == v1::ALARM_MEMORY_WAIT ||
+           alarm.kind == v1::ALARM_QUEUE_STOPPED;
   });
 }
 

@@ -131,7 +131,7 @@ std::vector<std::uint32_t> under_replicated_shards(const v1::ClusterStatusOk& cl
 bool healthy(const v1::ClusterStatusOk& cluster);
 /// Returns true if a shard lacks an in-sync replica, or a node has a problem with etcd. A further
 /// failure may then make shards unavailable. Also returns true while a copy is set aside, a node
-/// blocks publishes, or a message has waited long for a router's memory.
+/// blocks publishes or has stopped a queue, or a message has waited long for a router's memory.
 bool degraded(const v1::ClusterStatusOk& cluster);
 
 }  // namespace segue

@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "common/base/utf8.h"
 #include "common/text/enum_text.h"
 #include "segue/v1/shared.pb.h"
 
@@ -24,6 +25,13 @@ inline v1::ThrottleReason alarm_reason(v1::AlarmKind alarm) {
 /// Returns the name that users see, such as "disk_alarm".
 inline std::string throttle_name(v1::ThrottleReason reason) {
   return enum_text(v1::ThrottleReason_Name(reason));
+}
+
+/// Returns a text such as "disk_alarm on n1" or "backlog of 'jobs' on n1".
+inline std::string throttle_summary(const v1::Throttle& throttle) {
+  std::string text = throttle_name(throttle.reason());
+  if (!throttle.queue().empty()) text += " of " + in_quotes(throttle.queue());
+  return throttle.node().empty() ? text : text + " on " + throttle.node();
 }
 
 /// Returns true if publishes cannot be stored at present, and are not only slowed down.

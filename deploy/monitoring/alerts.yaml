@@ -125,6 +125,16 @@ groups:
           summary: "{{ $labels.member }} has confirmed messages that the cluster has lost. Keep its data directory."
           runbook_url: docs/how-to/respond-to-alerts.md#seguecopysetaside
 
+      - alert: SegueQueueStopped
+        expr: max by (job, vhost, queue) (segue_node_stopped_queues) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ if $labels.queue }}Queue {{ $labels.queue }} in virtual host {{ $labels.vhost }}{{ else }}A
+            queue{{ end }} accepts no publishes, because its backlog has nearly filled a disk.
+          runbook_url: docs/how-to/respond-to-alerts.md#seguequeuestopped
+
       - alert: SegueDiskFull
         expr: segue_node_alarm{alarm="disk_full"} == 1
         for: 1m

@@ -4,6 +4,7 @@
 
 #include "common/rules/catalog_checks.h"
 #include "router/base/errors.h"
+#include "router/catalog/stopped_queues.h"
 
 namespace segue::router {
 
@@ -61,6 +62,8 @@ v1::QueueDescription QueueLookup::describe(const v1::QueueDefinition& queue) con
   description.set_id(queue.id());
   description.set_shard(queue.shard());
   description.set_node(node_id(queue));
+  if (std::string node = stopping_node(leaders_.nodes(), QueueId(queue.id())); !node.empty())
+    description.set_stopped_on(std::move(node));
   description.set_durable(queue.durable());
   description.set_exclusive(queue.exclusive());
   description.set_auto_delete(queue.auto_delete());

@@ -6,6 +6,7 @@ import {minor, number, table, text, vhostColumn} from './table.js';
 import {badge, queueLink} from './widgets.js';
 
 export const CAUSES = {
+  stopped: 'Publishes stopped',
   paused: 'Paused',
   redelivery_loop: 'Redelivery loop',
   stalled_consumer: 'Stalled consumer',

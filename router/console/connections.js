@@ -87,9 +87,12 @@ const clientName = (connection) => connection.client_properties?.connection_name
 
 const STATE_TONES = {running: 'good', flow: 'warn', blocked: 'bad'};
 /** Shows a connection's state, and why its publishes are slowed down or blocked. */
-const connectionState = ({state, throttle_reason: reason, throttle_node: node}) => [
+const connectionState = ({
+  state, throttle_reason: reason, throttle_queue: queue, throttle_node: node,
+}) => [
   badge(state, STATE_TONES[state]),
-  reason && h('div', h('small.muted', node ? `${reason} on ${node}` : reason)),
+  reason && h('div', h('small.muted',
+    `${reason}${queue ? ` of '${queue}'` : ''}${node ? ` on ${node}` : ''}`)),
 ];
 
 export function connectionsPage(scope) {

@@ -14,6 +14,7 @@ const ALARMS = {
   router_down: 'Router down',
   router_cut_off: 'Router cut off',
   disk: 'Low disk space',
+  queue_stopped: 'Queue stopped',
   memory: 'Low memory',
   catalog: 'Catalog problem',
   quarantine: 'Damaged data',

@@ -235,6 +235,12 @@ void add_holder(const v1::ConsumerDescription& consumer, v1::ConsumerDescription
 
 v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder) {
   v1::Diagnosis diagnosis = find_cause(queue, holder);
+  if (!queue.stopped_on().empty() && queue.available()) {
+    diagnosis = cause(v1::Diagnosis::CAUSE_STOPPED,
+                      fmt::format("Publishes to the queue are stopped, because its backlog has "
+                                  "nearly filled the disk of node {}. {}",
+                                  queue.stopped_on(), diagnosis.text()));
+  }
   if (!queue.has_crowded_key()) return diagnosis;
   const v1::CrowdedKey& crowded = queue.crowded_key();
   diagnosis.mutable_text()->append(
@@ -245,6 +251,11 @@ v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDesc
         crowded.key().empty() ? "One key" : fmt::format("The key '{}'", printable(crowded.key()));
     diagnosis.mutable_text()->append(
         fmt::format(" {} has {}.", key, counted(crowded.messages(), "waiting message")));
+  }
+  if (crowded.is_vhost_at_share()) {
+    diagnosis.mutable_text()->append(fmt::format(
+        " The virtual host '{}' has used its share of the node's memory for such messages.",
+        printable(queue.vhost())));
   }
   return diagnosis;
 }
@@ -259,6 +270,7 @@ std::optional<int> attention_rank(const v1::QueueDescription& queue, v1::Diagnos
     return needed ? std::optional(rank) : std::nullopt;
   };
   switch (cause) {
+    case v1::Diagnosis::CAUSE_STOPPED:
     case v1::Diagnosis::CAUSE_KEYS_FULL:
     case v1::Diagnosis::CAUSE_REDELIVERY_LOOP:
       return 0;
@@ -356,8 +368,9 @@ void explain_deduplication(v1::QueueDescription& queue) {
   if (queue.dedupe_shortfall_ms() == 0) return;
   *queue.mutable_diagnosis()->mutable_text() += fmt::format(
       " A lack of memory has shortened the deduplication window by {}, so older "
-      "duplicates are accepted. Raise the node's memory_limit.",
-      human_duration(queue.dedupe_shortfall_ms()));
+      "duplicates are accepted. The virtual host '{}' has used its share of the node's memory for "
+      "ids. Shorten its windows, or raise the node's memory_limit.",
+      human_duration(queue.dedupe_shortfall_ms()), printable(queue.vhost()));
 }
 
 void rank_keys(v1::QueueDescription& queue) {

@@ -5,6 +5,7 @@
 
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
+#include "router/catalog/stopped_queues.h"
 #include "router/monitoring/diagnosis.h"
 
 namespace segue::router {
@@ -69,7 +70,8 @@ void QueueAttention::ask_nodes() {
     }
     const QueueId id(queue->id());
     v1::QueueRequest query;
-    query.mutable_status()->set_skip_idle(queue->partitions().empty());
+    query.mutable_status()->set_skip_idle(queue->partitions().empty() &&
+                                          stopping_node(leaders_.nodes(), id).empty());
     ++scan_.awaited;
     nodes_.send(*queue, std::move(query), lookup_.catalog().required_index_for(id), {},
                 [this, id](v1::QueueReply& reply, const SharedBytes&) {

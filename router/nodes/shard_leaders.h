@@ -47,6 +47,7 @@ class ShardLeaders {
   /// Returns true if neither this router nor a connected node has a catalog, and a node has
   /// announced that the catalog's shard cannot get a leader.
   bool catalog_is_lost() const;
+  NodeTable& nodes() const { return nodes_; }
 
  private:
   class Replicated;

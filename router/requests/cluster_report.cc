@@ -11,6 +11,7 @@
 #include "common/monitoring/cluster_health.h"
 #include "common/rules/quota_rules.h"
 #include "common/zmq/cluster_protocol.h"
+#include "router/catalog/access.h"
 
 namespace segue::router {
 
@@ -18,6 +19,25 @@ namespace {
 
 // Routers get this many link heartbeats to reconnect to a node that has just started.
 constexpr int kReconnectHeartbeats = 5;
+
+/// Sets `node.stopped_queues`. Names only the queues that `reader` may see, and none if it is null.
+void describe_stopped_queues(const v1::NodeState& state, const CatalogState& catalog,
+                             const Principal* reader, v1::NodeDescription& node) {
+  node.clear_stopped_queues();
+  for (const v1::Backlog& backlog : state.backlogs()) {
+    const v1::QueueDefinition* const queue = catalog.find_queue(QueueId(backlog.queue_id()));
+    if (backlog.allowance_bytes() > 0 || queue == nullptr) continue;
+    v1::QueueSize& size = *node.add_stopped_queues();
+    if (reader == nullptr) continue;
+    const Visibility visible(catalog, *reader, queue->vhost());
+    if (!visible.vhost(queue->vhost()) || !visible.queue(queue->name())) continue;
+    size.set_vhost(queue->vhost());
+    size.set_queue(queue->name());
+    size.set_bytes(backlog.bytes());
+  }
+  std::sort(node.mutable_stopped_queues()->begin(), node.mutable_stopped_queues()->end(),
+            [](const auto& one, const auto& other) { return one.bytes() > other.bytes(); });
+}
 
 /// A node does not count the queues of its paused shards, so take their number from the catalog.
 void count_paused_queues(v1::ClusterStatusOk& status) {
@@ -61,8 +81,13 @@ v1::ClusterStatusOk ClusterReport::report() const {
 v1::ClusterStatusOk ClusterReport::report_for(SessionId reader) const {
   v1::ClusterStatusOk status = report();
   const Session* const session = sessions_.find(reader);
-  if (session == nullptr ||
-      !Rights(catalog_.state().users(), session->principal()).has_role(kMonitoringTag))
+  if (session == nullptr) return status;
+  for (v1::NodeDescription& node : *status.mutable_nodes()) {
+    if (node.stopped_queues().empty()) continue;
+    describe_stopped_queues(nodes_.find(node.id())->state, catalog_.state(), &session->principal(),
+                            node);
+  }
+  if (!Rights(catalog_.state().users(), session->principal()).has_role(kMonitoringTag))
     return status;
   if (status.catalog_nearly_full()) add_largest_queues(status);
   for (v1::NodeDescription& node : *status.mutable_nodes()) {
@@ -234,6 +259,7 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     description.set_wal_bytes(state.wal_bytes());
     description.set_blocked_reason(state.blocked_reason());
     description.set_blocked_by(state.blocked_by());
+    describe_stopped_queues(state, catalog_.state(), nullptr, description);
     description.set_uptime_ms(state.uptime_ms());
     description.set_ready(state.ready());
     description.set_unacked(state.unacked());

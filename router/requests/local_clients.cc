@@ -124,7 +124,8 @@ v1::SessionDescription LocalClients::describe(const Session& session) const {
   v1::SessionDescription description = session.describe();
   description.set_channels(static_cast<std::uint32_t>(session.output().channel_count()));
   description.set_consumers(static_cast<std::uint32_t>(delivery_.consumer_count(session)));
-  description.set_unconfirmed(session.ledger()->unconfirmed());
+  const PublishLedger& ledger = *session.ledger();
+  description.set_unconfirmed(ledger.may_block() ? ledger.unanswered() : ledger.unconfirmed());
   if (v1::Throttle throttle = session.ledger()->throttle(time_.now);
       throttle.reason() != v1::THROTTLE_NONE)
     *description.mutable_throttle() = std::move(throttle);
@@ -200,18 +201,25 @@ Status LocalClients::close(const v1::RouterQuery& query) {
 
 void LocalClients::add_blocked_sessions(const v1::RouterQuery& query,
                                         v1::RouterDescription& router) const {
-  std::map<std::tuple<v1::ThrottleReason, std::string, std::string>, std::uint32_t> counts;
+  using Key = std::tuple<v1::ThrottleReason, std::string, std::string, std::string>;
+  std::map<Key, std::uint32_t> counts;
   sessions_.for_each_active([&](const Session& session) {
-    if (session.ledger()->unconfirmed() == 0 || !shows(query, &session)) return;
+    const PublishLedger& ledger = *session.ledger();
+    // A message may also wait in its socket.
+    const bool has_unread = ledger.may_block() && ledger.is_waiting(time_.now);
+    if ((ledger.unconfirmed() == 0 && !has_unread) || !shows(query, &session)) return;
     const v1::Throttle cause = session.ledger()->throttle(time_.now);
     if (!is_blocking(cause)) return;
-    const bool is_quota = cause.reason() == v1::THROTTLE_VHOST_QUOTA;
-    ++counts[{cause.reason(), cause.node(), is_quota ? session.identity().vhost : ""}];
+    const bool is_in_vhost =
+        cause.reason() == v1::THROTTLE_VHOST_QUOTA || cause.reason() == v1::THROTTLE_BACKLOG;
+    const std::string vhost = is_in_vhost ? session.identity().vhost : "";
+    ++counts[{cause.reason(), cause.node(), vhost, cause.queue()}];
   });
   for (const auto& [key, count] : counts) {
-    const auto& [reason, node, vhost] = key;
+    const auto& [reason, node, vhost, queue] = key;
     v1::BlockedSessions& blocked = *router.add_blocked_sessions();
     *blocked.mutable_cause() = make_throttle(reason, node);
+    blocked.mutable_cause()->set_queue(queue);
     blocked.set_vhost(vhost);
     blocked.set_count(count);
   }

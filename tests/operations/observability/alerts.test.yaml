@@ -584,6 +584,27 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_node_stopped_queues{member="n1", vhost="shop", queue="orders"}', values: 1x5}
+      - {series: 'segue_node_stopped_queues{member="n2", vhost="shop", queue="orders"}', values: 1x5}
+      - {series: 'segue_node_stopped_queues{member="n1"}', values: 0x5}
+      - {series: 'segue_node_stopped_queues{member="n2"}', values: 1x5}
+    alert_rule_test:
+      - {alertname: SegueQueueStopped, eval_time: 0m}
+      - alertname: SegueQueueStopped
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, vhost: shop, queue: orders}
+            exp_annotations:
+              summary: >-
+                Queue orders in virtual host shop accepts no publishes, because its backlog has nearly filled a disk.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguequeuestopped
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: A queue accepts no publishes, because its backlog has nearly filled a disk.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguequeuestopped
+
+  - interval: 1m
+    input_series:
       - {series: 'segue_router_node_clock_skew_seconds{member="r1", node="n1"}', values: -7x11}
       - {series: 'segue_router_node_clock_skew_seconds{member="r1", node="n2"}', values: 0x11}
     alert_rule_test:
