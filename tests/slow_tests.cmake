@@ -50,7 +50,10 @@ set(slow_simulation
   Simulation.ASeedDeterminesTheHistory
   Simulation.RandomRunsReachTheInterestingEvents
   SlowNodes.*
-  Survivor.*)
+  Survivor.*
+  TenantSimulation.AllPoolsAtOnce
+  TenantSimulation.ManyDeduplicationWindows
+  TenantSimulation.SeveralTroubles*)
 set(slow_storage
   */SegmentedQueueCrash.*/Interval
   */SegmentedQueueCrash.*/None

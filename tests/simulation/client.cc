@@ -22,6 +22,7 @@ void Client::connect() {
   hello.set_protocol_version(1);
   hello.set_client_name(id());
   hello.set_producer_id(id());
+  hello.set_vhost(virtual_host_);
   hello.set_catalog_index(catalog_index_);
   hello.set_heartbeat_ms(kClientHeartbeatMs);
   send(std::move(frame));

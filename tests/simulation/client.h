@@ -41,6 +41,7 @@ class Client : public Host {
 
   Ledger& ledger_;
   std::uint64_t catalog_index_ = 0;  // a router must have this index to open the next session
+  std::string virtual_host_;         // of the next session; empty for the default one
 
  private:
   Duration iterate() override;

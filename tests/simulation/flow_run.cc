@@ -9,9 +9,7 @@
 
 namespace segue::simulation {
 
-namespace {
-
-Layout flow_layout(std::uint64_t seed, std::uint64_t router_memory_limit) {
+Layout FlowRun::layout_for(std::uint64_t seed, std::uint64_t router_memory_limit) {
   const std::array<std::size_t, 4> nodes{2 + SeededRandom(~seed).below(6), 1, 3, 8};
   Layout layout{.nodes = nodes[seed % nodes.size()], .memory_limit = 256 << 20};
   if (layout.nodes >= 3 && seed % 3 == 1) layout.factor = 3;
@@ -29,11 +27,9 @@ Layout flow_layout(std::uint64_t seed, std::uint64_t router_memory_limit) {
   return layout;
 }
 
-}  // namespace
-
-FlowRun::FlowRun(std::uint64_t seed, std::uint64_t router_memory_limit)
-    : Simulation(seed, flow_layout(seed, router_memory_limit)),
-      router_memory_limit_(router_memory_limit) {
+FlowRun::FlowRun(std::uint64_t seed, const Layout& layout)
+    : Simulation(seed, layout),
+      router_memory_limit_(cluster().config().routers.front().memory_limit) {
   settle();
   v1::VhostDefinition shop;
   shop.set_name(kShop);
@@ -70,11 +66,15 @@ std::uint64_t FlowRun::call(const AmqpQueue& queue, AmqpClient::MethodId method,
   return client.message_count();
 }
 
+std::string FlowRun::new_name(const std::string& vhost, ShardId shard) {
+  while (true) {
+    std::string name = fmt::format("{}{}-{}", vhost, shard.value, ++queue_names_);
+    if (shard_of(vhost, name, Cluster::kShards) == shard) return name;
+  }
+}
+
 AmqpQueue FlowRun::declare(const std::string& vhost, ShardId shard) {
-  AmqpQueue queue{vhost};
-  do {
-    queue.name = fmt::format("{}{}-{}", vhost, shard.value, ++queue_names_);
-  } while (shard_of(vhost, queue.name, Cluster::kShards) != shard);
+  const AmqpQueue queue{vhost, new_name(vhost, shard)};
   count_ready(queue);
   run_for(30ms);  // for the catalog to reach the other router
   return declared_[vhost].emplace_back(queue);
@@ -166,6 +166,13 @@ void FlowRun::drain_and_finish() {
   finish();
   expect_within(20s, "memory is not returned: all AMQP sessions have ended",
                 [this] { return is_memory_returned(); });
+}
+
+void expect_arrival(FlowRun& run, SimulatedRouter& target, const AmqpPublisher::Plan& plan) {
+  const AmqpPublisher& publisher = run.start_publisher(target, plan);
+  const Duration limit = kPrompt + (plan.deadline + plan.interval) * static_cast<int>(plan.count);
+  run.expect_within(limit, plan.failure + ": the publisher cannot send",
+                    [&] { return publisher.is_delivered(); });
 }
 
 }  // namespace segue::simulation

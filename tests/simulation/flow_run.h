@@ -14,24 +14,31 @@
 
 namespace segue::simulation {
 
-/// A simulation without faults, in which AMQP clients overload routers that have little memory.
+/// The time from publish to delivery for a message that must not wait for other sessions.
+inline constexpr Duration kPrompt = 1500ms;
+
+/// A simulation without random faults, in which AMQP clients overload routers with little memory.
 /// The native clients run beside them, in the default virtual host.
-class FlowRun final : public Simulation {
+class FlowRun : public Simulation {
  public:
   static constexpr std::size_t kMaxMessageBytes = 3 << 20;
   /// The virtual hosts of the AMQP clients. Only the second has a quota.
   static constexpr const char* kShop = "shop";
   static constexpr const char* kTenant = "tenant";
 
-  /// Starts the cluster. Consecutive seeds have 1, 3, 8 and a random number of nodes. A third of
-  /// the clusters with at least three nodes are replicated.
-  FlowRun(std::uint64_t seed, std::uint64_t router_memory_limit);
+  /// Returns a layout for large messages. Consecutive seeds have 1, 3, 8 and a random number of
+  /// nodes. A third of the clusters with at least three nodes are replicated.
+  static Layout layout_for(std::uint64_t seed, std::uint64_t router_memory_limit);
+
+  /// Starts the cluster.
+  FlowRun(std::uint64_t seed, const Layout& layout);
 
   /// Returns the router that a test overloads.
   SimulatedRouter& busy_router() { return cluster().routers().front(); }
   /// Returns the router for the clients that only prepare or observe a test.
   SimulatedRouter& quiet_router() { return cluster().routers().back(); }
   std::uint64_t router_memory_limit() const { return router_memory_limit_; }
+  AmqpLedger& messages() { return messages_; }
   /// Returns a random number from `low` to `high`, including both.
   std::size_t between(std::size_t low, std::size_t high) {
     return low + world().below(high - low + 1);
@@ -42,6 +49,8 @@ class FlowRun final : public Simulation {
 
   /// Sets the max-bytes of kTenant.
   void set_quota(std::uint64_t bytes);
+  /// Returns an unused name of a queue on `shard`.
+  std::string new_name(const std::string& vhost, ShardId shard);
   /// Declares a durable queue.
   AmqpQueue declare(const std::string& vhost, ShardId shard);
   /// Declares the queue again, and returns the number of its ready messages.
@@ -78,5 +87,8 @@ class FlowRun final : public Simulation {
   std::deque<AmqpReader> readers_;
   int queue_names_ = 0;
 };
+
+/// Publishes the messages, and runs until the last has arrived or one has missed its deadline.
+void expect_arrival(FlowRun& run, SimulatedRouter& target, const AmqpPublisher::Plan& plan);
 
 }  // namespace segue::simulation

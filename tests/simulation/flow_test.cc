@@ -24,8 +24,6 @@ constexpr std::size_t kMiB = 1 << 20;
 constexpr std::size_t kSmall = 60 * kKiB;
 constexpr std::size_t kMedium = 1000 * kKiB;
 constexpr std::size_t kLarge = FlowRun::kMaxMessageBytes;
-// The time from publish to delivery for a message that must not wait for other sessions.
-constexpr Duration kPrompt = 1500ms;
 
 /// Runs `script` and the final checks for each seed, which also selects one of `memory_limits_mib`.
 void for_each_seed(const std::vector<std::uint64_t>& memory_limits_mib,
@@ -38,7 +36,7 @@ void for_each_seed(const std::vector<std::uint64_t>& memory_limits_mib,
   for (std::uint64_t seed = first; seed < first + count; ++seed) {
     const std::uint64_t mib = memory_limits_mib[SeededRandom(seed).below(memory_limits_mib.size())];
     fmt::print("seed {}: the routers have {} MiB\n", seed, mib);
-    FlowRun run(seed, mib * kMiB);
+    FlowRun run(seed, FlowRun::layout_for(seed, mib * kMiB));
     if (run.world().failure().empty()) script(run);
     if (run.world().failure().empty()) run.drain_and_finish();
     EXPECT_TRUE(run.world().failure().empty())
@@ -54,14 +52,6 @@ AmqpQueue start_prompt_reader(FlowRun& run, SimulatedRouter& target, ShardId sha
   run.start_reader(target,
                    {.queues = {queue}, .prefetch = prefetch, .gets = run.world().one_in(4)});
   return queue;
-}
-
-/// Publishes the messages, and runs until the last has arrived or one has missed its deadline.
-void expect_arrival(FlowRun& run, SimulatedRouter& target, const AmqpPublisher::Plan& plan) {
-  const AmqpPublisher& publisher = run.start_publisher(target, plan);
-  const Duration limit = kPrompt + (plan.deadline + plan.interval) * static_cast<int>(plan.count);
-  run.expect_within(limit, plan.failure + ": the publisher cannot send",
-                    [&] { return publisher.is_delivered(); });
 }
 
 /// Checks that `count` small messages, ten per second, each arrive promptly.
