@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
+import amqp_client  # noqa: E402
 import mqtt_client  # noqa: E402
 from cluster import BIN, SOURCE, Cluster, SingleProcess  # noqa: E402
 
@@ -28,6 +29,27 @@ def amqp_load(cluster, messages, *settings):
     port = cluster.address(listener="amqp").split(":")[1]
     subprocess.run([BIN / "peer_load", "classic", port, "both", f"messages={messages}", "seconds=600", *settings],
                    check=True, stdout=subprocess.DEVNULL)
+
+
+def unconfirmed_load(cluster, messages, batch, has_groups=False):
+    """Publishes persistent messages over AMQP without confirms, and consumes them in rounds of `batch`."""
+    queue = "groups" if has_groups else "unconfirmed"
+    with contextlib.closing(amqp_client.Connection(cluster.address(listener="amqp"))) as connection:
+        channel = connection.channel()
+        channel.declare(queue, arguments={"x-message-groups": True, "x-key-source": "correlation-id"} if has_groups
+                        else {})
+        channel.consume(queue)
+        keys = (amqp_client.properties(delivery_mode=2, correlation_id=str(one % 10)) for one in range(batch))
+        publishes = b"".join(channel.publish_frames(queue, bytes(1024), encoded=key) for key in keys)
+        for _ in range(messages // batch):
+            connection.write(publishes)
+            channel.ack(max(channel.receive().method.delivery_tag for _ in range(batch)), multiple=True)
+
+
+def native_load(cluster, messages, *options):
+    """Publishes with confirms and consumes. `options` are those of `segue bench`."""
+    # Under Callgrind, this can take longer than Cluster.segue() waits.
+    assert cluster.spawn("bench", "--consumers", "1", "--count", messages, *options).wait() == 0
 
 
 def mqtt_load(cluster, messages, batch):
@@ -49,6 +71,11 @@ WORKLOADS = {
     "one message at a time": (amqp_load, 3000, "window=1"),
     "batches to one queue": (amqp_load, 100_000),
     "batches to 1,000 queues": (amqp_load, 20_000, "queues=1000"),
+    "without confirms, one message at a time": (unconfirmed_load, 3000, 1),
+    "without confirms, batches to one queue": (unconfirmed_load, 20_000, 100),
+    "without confirms, batches with 10 groups": (unconfirmed_load, 20_000, 100, True),
+    "native, one message at a time": (native_load, 3000, "--window", "1"),
+    "native, batches to one queue": (native_load, 100_000),
     "MQTT, one message at a time": (mqtt_load, 3000, 1),
     "MQTT, batches to one queue": (mqtt_load, 20_000, 100),
 }
