@@ -105,6 +105,22 @@ std::vector<const Consumer*> DeliveryPath::consumers(const Session& session) con
   return found;
 }
 
+bool DeliveryPath::consumes_from(const Session& session, QueueId queue) const {
+  const SessionConsumers* const state = consumers_.find(session.id());
+  if (state != nullptr && std::ranges::any_of(state->by_number, [queue](const auto& entry) {
+        return entry.second.queue() == queue;
+      })) {
+    return true;
+  }
+  const GetDeliveries* const gets = gets_.find(session.id());
+  const v1::QueueDefinition* const definition = catalog_.state().find_queue(queue);
+  if (gets == nullptr || definition == nullptr) return false;
+  return gets->subscriptions().contains(queue) ||
+         std::ranges::any_of(definition->partitions(), [gets](const v1::Partition& partition) {
+           return gets->subscriptions().contains(QueueId(partition.id()));
+         });
+}
+
 bool DeliveryPath::has_unsettled(const Session& session) const {
   if (gets_.has_unsettled(session.id())) return true;
   const SessionConsumers* const state = consumers_.find(session.id());

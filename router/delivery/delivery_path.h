@@ -98,6 +98,8 @@ class DeliveryPath {
 
   std::size_t consumer_count() const { return consumers_.consumer_count(); }
   std::size_t consumer_count(const Session& session) const;
+  /// Returns true if the session has a consumer of the queue, or has fetched from it with a Get.
+  bool consumes_from(const Session& session, QueueId queue) const;
   /// Returns true if the client holds deliveries that it has not settled.
   bool has_unsettled(const Session& session) const;
   /// Returns the consumers of `queue`, or of all queues. The pointers are valid until the next

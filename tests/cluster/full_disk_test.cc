@@ -66,6 +66,8 @@ class FullDisk : public testing::Test {
     cluster_->start_all();
     connection_.emplace(cluster_->connect());
     ASSERT_TRUE(connection_->admin().declare_queue("q"));
+    // Only a queue's own consumers can fill the whole disk. Other publishers are stopped earlier.
+    ASSERT_TRUE(connection_->get("q"));
   }
   // Publishes one message. Returns false if it was rejected for lack of space.
   bool publish() {

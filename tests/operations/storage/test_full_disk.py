@@ -26,11 +26,17 @@ def confirming_channel(cluster):
 
 
 def fill(channel, queue):
-    """Publishes until a message is rejected, and returns the number of confirmed messages."""
+    """Publishes until a disk is full, and returns the number of confirmed messages."""
+    # Only a queue's own consumers get that far. Other publishers are stopped earlier.
+    consumer = channel.connection.channel()
+    consumer.basic_qos(prefetch_count=1)
+    consumer.basic_consume(queue, lambda *_: None)
     for confirmed in range(1000):
         try:
             channel.basic_publish("", queue, BODY)
         except pika.exceptions.NackError:
+            channel.connection.process_data_events()
+            consumer.close()
             return confirmed
     pytest.fail("the disks did not fill")
 
