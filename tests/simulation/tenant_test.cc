@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <initializer_list>
 #include <vector>
 
 #include "tests/fakes/environment.h"
@@ -95,10 +96,11 @@ void for_each_seed(const std::vector<Shape>& shapes, const std::vector<Begin>& b
   }
 }
 
-const std::vector<Shape> kSmallPools{{.nodes = 1, .node_memory_limit = kNodeMemoryLimit},
-                                     {.factor = 3, .node_memory_limit = kNodeMemoryLimit}};
-const std::vector<Shape> kAnyCluster{{.nodes = 1}, {.factor = 3}};
-const std::vector<Shape> kThreeNodes{Shape()};
+constexpr std::initializer_list<Shape> kSmallPools{
+    {.nodes = 1, .node_memory_limit = kNodeMemoryLimit},
+    {.factor = 3, .node_memory_limit = kNodeMemoryLimit}};
+constexpr std::initializer_list<Shape> kAnyCluster{{.nodes = 1}, {.factor = 3}};
+constexpr std::initializer_list<Shape> kThreeNodes{Shape()};
 
 TEST(TenantSimulation, StuckKeys) {
   for_each_seed(kSmallPools, {stick_keys});

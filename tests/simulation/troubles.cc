@@ -361,9 +361,13 @@ Trouble lose_node(Stage& stage) {
 }
 
 Trouble block_small_messages(Stage& stage) {
-  const std::size_t bytes = stage.run.between(10, 60) * kKiB;
   const std::size_t count = stage.run.between(60, 100);
-  start_waiting(stage, count, stage.run.router_memory_limit() / 2 / count / bytes + 1, bytes);
+  // By default, the router's budget is as large as the WAL of one checkpoint. Keep that proportion
+  // to scaled-down storage, which all these messages reach at once when their wait ends.
+  const std::uint64_t total = std::min(stage.run.router_memory_limit() / 2,
+                                       stage.run.cluster().config().storage.checkpoint_wal_bytes);
+  const std::size_t bytes = std::min<std::size_t>(total / count, stage.run.between(10, 60) * kKiB);
+  start_waiting(stage, count, total / count / bytes + 1, bytes);
   return {.check = outlast_timeouts(stage)};
 }
 

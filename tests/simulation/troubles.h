@@ -59,7 +59,7 @@ Trouble lose_node(Stage& stage);
 
 // ---- Publishers without confirms that wait for Stage::stalled, for longer than any timeout
 
-/// These send more than half of the router's budget in all, and stay connected.
+/// These stay connected. Unless the storage is scaled down, they send about the router's budget.
 Trouble block_small_messages(Stage& stage);
 Trouble block_large_messages(Stage& stage);
 /// Blocks 80 publishers, beside which each virtual host sends a burst to a healthy node.
