@@ -36,6 +36,7 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
       .add(publish.held().messages());
   report_.counter("segue_router_dropped_copies_total", "Copies of messages that waited in vain.")
       .add(publish.shards().dropped_copies(), {{"reason", "node_down"}})
+      .add(publishes.dropped, {{"reason", "connection_closed"}})
       .add(publishes.orphaned, {{"reason", "qos0_refused"}});
   report_.histogram("segue_router_confirm_duration_seconds",
                     "The time from receiving a message until its node has stored it.",
@@ -43,7 +44,7 @@ RouterSnapshot::RouterSnapshot(const std::string& router_id, const PublishPath& 
   report_.gauge("segue_router_sessions", "Open client sessions.").add(sessions.open_count());
   std::map<std::string_view, std::uint64_t> by_protocol;
   sessions.for_each([&](const Session& session) {
-    if (session.open() && !session.identity().management)
+    if (session.open() && !session.identity().management && !session.has_left())
       ++by_protocol[session.identity().protocol];
   });
   report_.gauge("segue_router_protocol_sessions", "Open client sessions of each protocol.");

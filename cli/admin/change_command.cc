@@ -79,7 +79,8 @@ int ChangeCommand::run_with(Console& console, client::Connection& connection) {
   if (!json_) console.write(change_text(change_, moves_));
   console.flush();
   for (const std::string& node : underfilled_nodes(*cluster, change_, moves_)) {
-    console.note("segue: note: node " + printable(node) + " has no disk space for more shards");
+    console.note("segue: note: node " + printable(node) +
+                 " has no disk space for more shards, or refuses publishes; see `segue status`");
   }
   warn_of_quarantine(console, *cluster, change_.remove());
   if (!wait_) warn_of_quarantine(console, *cluster, change_.drain());

@@ -62,6 +62,10 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   /// does. Call before retention begins, because the node may have missed policies while down.
   void update_streams();
   void describe(QueueId queue, v1::QueueDescription& to) const override;
+  std::string_view vhost_of(QueueId queue) const override {
+    const v1::QueueDefinition* const found = state_.find_queue(queue);
+    return found == nullptr ? std::string_view() : found->vhost();
+  }
   /// Renews the budget and applies policies to a few more queues, taking turns among the virtual
   /// hosts. Call once per loop iteration.
   void step();

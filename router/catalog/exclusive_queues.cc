@@ -11,7 +11,7 @@ constexpr std::size_t kMaxDeletionsPerTick = 2000;
 
 bool ExclusiveQueues::is_orphan(const v1::QueueDefinition& queue) const {
   const std::optional<SessionId> owner = lookup_.local_owner(queue);
-  return owner && !sessions_.contains(*owner);
+  return owner && !sessions_.owns_queues(*owner);
 }
 
 void ExclusiveQueues::on_session_ended(SessionId session) {

@@ -18,8 +18,8 @@ class ExclusiveQueues {
                   const LoopTime& time, Logger& log)
       : lookup_(lookup), leader_(leader), sessions_(sessions), time_(time), log_(log) {}
 
-  /// Deletes the session's exclusive queues. Requires that the session was removed from
-  /// SessionTable.
+  /// Deletes the session's exclusive queues. Requires that SessionTable::owns_queues() is false
+  /// for it.
   void on_session_ended(SessionId session);
   void on_queue_created(const v1::QueueDefinition& queue);
   void on_queue_deleted(QueueId queue) { deletions_.erase(queue); }

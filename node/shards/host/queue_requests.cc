@@ -74,6 +74,7 @@ void add_groups(const MessageGroups& groups, v1::QueueDescription& description) 
   if (!groups.is_full() || messages < description.crowded_key().messages()) return;
   description.mutable_crowded_key()->set_key(messages == 0 ? "" : std::string(key));
   description.mutable_crowded_key()->set_messages(messages);
+  description.mutable_crowded_key()->set_is_vhost_at_share(groups.is_limited_by_share());
 }
 
 void add_lane_counters(const LaneMessages& lane, v1::QueueDescription& description) {

@@ -157,6 +157,7 @@ def test_consumers_free_a_real_disk_for_a_blocked_publisher(on_disks):  # noqa: 
     cluster = on_disks(60, settings={"timeouts": SETTINGS["timeouts"]})
     publisher, consumer, count = open_channel(cluster), open_channel(cluster), 160
     queue = declare(publisher)
+    publisher.get(queue)  # only a queue's own consumers can fill the whole disk
     with ThreadPoolExecutor(1) as pool:
         sent = pool.submit(lambda: [publisher.publish(queue, bytes([number]) * (512 << 10)) for number in range(count)])
         eventually(lambda: cluster.get("nodes/n1")["disk_free_alarm"])
@@ -172,6 +173,8 @@ def test_consumers_free_a_real_disk_after_a_burst_that_is_larger_than_the_disk(o
     cluster = on_disks(40, settings={"storage": STORAGE | {"free_disk_limit": "4MiB"}})
     *publishers, consumer = [open_channel(cluster) for _ in range(5)]
     queue, count = declare(consumer), 24
+    for publisher in publishers:
+        publisher.get(queue)  # only a queue's own consumers can fill the whole disk
     publish(cluster, queue, [b"first"])
     with ThreadPoolExecutor(len(publishers)) as pool:
         # The node receives the burst at once, before it has measured the free space again.
@@ -228,7 +231,8 @@ def test_a_method_that_waits_on_another_channel_does_not_count_as_a_deadlock(bro
     consumer.connection.close()
 
 
-def test_a_blocked_connection_whose_client_has_gone_is_closed(broker):
+def test_a_blocked_connection_whose_client_has_gone_takes_no_session(make_cluster):
+    broker = make_cluster(nodes=1, settings=SETTINGS)
     channels = few, many, flood = [open_channel(broker) for _ in range(3)]
     queue = declare(few)
     with disk_alarm(broker):
@@ -244,8 +248,10 @@ def test_a_blocked_connection_whose_client_has_gone_is_closed(broker):
         assert ports <= {connection["peer_port"] for connection in broker.get("connections")}
         for channel in channels:
             channel.connection.disconnect()
-        eventually(lambda: ports.isdisjoint(connection["peer_port"] for connection in broker.get("connections")), 20)
-        broker.wait_for_log("r1", "event=blocked_publishes_dropped .*messages=1 ")
+        eventually(lambda: Scrape(broker, "r1")("segue_router_sessions") == 0, 20)
+    eventually(lambda: ports.isdisjoint(connection["peer_port"] for connection in broker.get("connections")), 20)
+    assert open_channel(broker).ready(queue) > 1 + len(BODIES)
+    assert "event=blocked_publishes_dropped" not in broker.log("r1")
 
 
 def test_blocked_connections_leave_half_of_the_sessions_to_others(make_cluster):
@@ -266,8 +272,8 @@ def test_blocked_connections_leave_half_of_the_sessions_to_others(make_cluster):
 
 @pytest.mark.separate_processes
 @pytest.mark.skipif(SANITIZED, reason="a sanitizer needs more memory")
-@pytest.mark.parametrize("size, are_closed", [(100_000, False), (1_000_000, True)])
-def test_blocked_connections_leave_memory_to_others(make_cluster, size, are_closed):
+@pytest.mark.parametrize("size", [100_000, 1_000_000])
+def test_blocked_connections_leave_memory_to_others(make_cluster, size):
     def flood(channel):
         channel.connection.socket.settimeout(1)
         with contextlib.suppress(OSError):
@@ -285,10 +291,7 @@ def test_blocked_connections_leave_memory_to_others(make_cluster, size, are_clos
         take(reader, 20)
         assert has_blocked_connection(cluster)
         assert memory_mib(cluster.processes["r1"], "VmHWM") - before < 128
-        if are_closed:
-            cluster.wait_for_log("r1", "event=blocked_publishes_dropped .*too many publishers")
-        else:
-            assert sum(connection["state"] == "blocked" for connection in cluster.get("connections")) == len(channels)
+        assert sum(connection["state"] == "blocked" for connection in cluster.get("connections")) == len(channels)
 
 
 # ---- a virtual host over its limit
