@@ -225,6 +225,8 @@ void PublishQueues::set_wait(Queue& queue, PublishWait wait) {
   if (may_be_held(head.received.when_stalled)) return;
   ledger.set_queue_reason(head.defer_throttle->reason());
   ledger.report_throttle(*head.defer_throttle, context_.time.now);
+  // A publish with a confirm waits for space only until earlier ones are answered.
+  if (wait == PublishWait::kQuota && head.received.when_stalled == WhenStalled::kReject) return;
   if (!std::exchange(queue.has_sent_blocked, true))
     confirms_.on_waiting(session.id(), kCatalogShard, head.defer_reason);
 }

@@ -78,7 +78,7 @@ void PublishQuota::apply(IncomingBatch& incoming) {
   if (const QueueId queue = incoming.awaited_queue; queue != QueueId()) {
     incoming.session.ledger()->on_vhost_full(context_.time.now);
     incoming.defer(incoming.received, PublishWait::kQuota,
-                   "a queue's backlog has nearly filled a disk, which must store earlier publishes",
+                   "a queue's backlog has nearly filled a disk",
                    stopped_.throttle(incoming.session, queue));
     incoming.rest->stopped_queue = queue;
     incoming.phase = IncomingBatch::Phase::kDone;

@@ -12,9 +12,9 @@ constexpr std::uint64_t kBacklogToRoom = 10;
 constexpr std::uint64_t kLimitToLeastRoom = 4;
 /// They also leave room for the last batches, which may exceed an allowance.
 constexpr std::uint64_t kLeastRoom = 8 << 20;
-/// The large queues together may fluctuate by this fraction of the room without being stopped.
+/// The large queues together may fluctuate by this fraction of the room that they must leave.
 constexpr std::uint64_t kRoomToSlack = 4;
-/// A stopped queue continues once it has shrunk by its slack, or by this much.
+/// A stopped queue continues once it has shrunk by half its slack, or by this much.
 constexpr std::uint64_t kEnoughShrinkage = 64 << 20;
 /// It also continues once it could grow by a quarter, or by this much. Less room than that comes
 /// and goes with the files of the write-ahead log.
@@ -48,33 +48,49 @@ std::uint64_t fair_growth(const DiskUse& disk, std::uint64_t bytes) {
          (kBacklogToRoom + at_least_as_large);
 }
 
+/// The state of all queues together.
+struct AllBacklogs {
+  std::uint64_t bytes = 0;
+  /// This does not depend on the present room. Otherwise a brief shortage would stop a queue of
+  /// constant size, such as a stream at its retention limit, which then could never shrink.
+  std::uint64_t slack = 0;
+  std::uint64_t large_queues = 0;
+};
+
 BacklogLimit next_limit(const BacklogLimit& before, std::uint64_t bytes, std::uint64_t fair,
-                        std::uint64_t slack) {
-  const std::uint64_t below_ceiling = excess_over(before.ceiling, bytes);
-  const std::uint64_t step = std::min(slack, kEnoughShrinkage);
-  if (before.is_stopped && below_ceiling <= step && fair <= std::min(bytes / 4, kEnoughNewRoom))
-    return {bytes, std::max(before.ceiling, bytes), true};
-  const std::uint64_t allowance = std::max(fair, std::min(below_ceiling, slack));
+                        const AllBacklogs& all) {
+  const std::uint64_t slack = all.slack / all.large_queues;
+  const std::uint64_t step = std::min(slack / 2, kEnoughShrinkage);
+  // The ceilings follow the sizes down, and only a fair growth raises the total one. Otherwise the
+  // fluctuations of other queues would add up to any amount.
+  const std::uint64_t own = std::min(excess_over(before.ceiling, bytes), slack);
+  const std::uint64_t total_ceiling = std::min(before.total_ceiling, all.bytes + all.slack);
+  const std::uint64_t regained = std::max(own, excess_over(total_ceiling, all.bytes));
+  if (before.is_stopped() && regained <= step && fair <= std::min(bytes / 4, kEnoughNewRoom))
+    return {bytes, 0, std::max(before.ceiling, bytes), total_ceiling};
+  const std::uint64_t allowance = std::max(fair, regained);
   // Routers only estimate their publishes' sizes, so the queue may never quite reach its ceiling.
-  if (bytes > before.bytes && allowance <= step / 8) return {bytes, bytes, true};
-  return {bytes, bytes + allowance, false};
+  if (bytes > before.bytes && allowance <= step / 4) return {bytes, 0, bytes, total_ceiling};
+  return {bytes, std::max<std::uint64_t>(allowance, 1), bytes + std::max(fair, own),
+          fair > 0 ? std::max(total_ceiling, all.bytes + fair) : total_ceiling};
 }
 
 }  // namespace
 
 BacklogLimits limit_backlogs(const DiskUse& disk, const BacklogLimits& previous) {
-  std::uint64_t space = disk.free_disk_limit + disk.room + disk.other_bytes;
-  for (const auto& [id, bytes] : disk.queues) space += bytes;
+  std::uint64_t held = disk.other_bytes;
+  for (const auto& [id, bytes] : disk.queues) held += bytes;
+  const std::uint64_t space = disk.free_disk_limit + disk.room + held;
   BacklogLimits limits;
   for (const auto& [id, bytes] : disk.queues) {
     if (bytes > space / kMaxBacklogs) limits[id].bytes = bytes;
   }
+  const AllBacklogs all{held, reserve_for(held, disk.free_disk_limit) / kRoomToSlack,
+                        limits.size()};
   for (auto& [id, limit] : limits) {
     const auto known = previous.find(id);
-    const BacklogLimit before =
-        known != previous.end() ? known->second : BacklogLimit{limit.bytes, UINT64_MAX, false};
-    limit = next_limit(before, limit.bytes, fair_growth(disk, limit.bytes),
-                       disk.room / kRoomToSlack / limits.size());
+    limit = next_limit(known != previous.end() ? known->second : limit, limit.bytes,
+                       fair_growth(disk, limit.bytes), all);
   }
   return limits;
 }

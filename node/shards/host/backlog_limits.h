@@ -26,15 +26,14 @@ inline constexpr std::uint64_t kMaxBacklogs = 64;
 
 struct BacklogLimit {
   std::uint64_t bytes = 0;
+  /// How much the queue may still grow, which is 0 only if it is stopped.
+  std::uint64_t allowance = UINT64_MAX;
   /// The size up to which the queue may grow. While it is stopped, the largest size that it had.
-  std::uint64_t ceiling = 0;
-  bool is_stopped = false;
+  std::uint64_t ceiling = UINT64_MAX;
+  /// It may also grow while all queues together hold less than this, as when messages move to it.
+  std::uint64_t total_ceiling = UINT64_MAX;
 
-  /// Returns how much the queue may still grow, which is 0 only if it is stopped.
-  std::uint64_t allowance() const {
-    if (is_stopped) return 0;
-    return ceiling > bytes ? ceiling - bytes : 1;
-  }
+  bool is_stopped() const { return allowance == 0; }
 };
 using BacklogLimits = std::map<QueueId, BacklogLimit>;
 
@@ -43,7 +42,7 @@ using BacklogLimits = std::map<QueueId, BacklogLimit>;
 /// A queue may grow until the room that is left is about a tenth of what the queues hold, where no
 /// queue counts with more than this one's size. So the largest queue stops first, and one queue
 /// alone gets at least ten elevenths of the space. A queue beyond that size is stopped only if it
-/// goes on growing.
+/// goes on growing, and the total of all queues does too.
 BacklogLimits limit_backlogs(const DiskUse& disk, const BacklogLimits& previous);
 
 }  // namespace segue::node

@@ -111,13 +111,13 @@ std::vector<v1::Backlog> BacklogMonitor::decide() {
 
   std::vector<v1::Backlog> backlogs;
   for (const auto& [id, limit] : limits_) {
-    if (limit.allowance() > kReportedAllowance || !pass.current.contains(id)) continue;
+    if (limit.allowance > kReportedAllowance || !pass.current.contains(id)) continue;
     // On a full disk, a queue that has not grown is no more to blame than the others.
-    if (!limit.is_stopped && gate_.out_of_space()) continue;
+    if (!limit.is_stopped() && gate_.out_of_space()) continue;
     v1::Backlog& backlog = backlogs.emplace_back();
     backlog.set_queue_id(id.value);
     backlog.set_bytes(limit.bytes);
-    backlog.set_allowance_bytes(limit.allowance());
+    backlog.set_allowance_bytes(limit.allowance);
   }
   return backlogs;
 }
@@ -134,7 +134,10 @@ void BacklogMonitor::log_changes(const std::vector<v1::Backlog>& next,
   const std::set<QueueId> before = stopped_in(backlogs_);
   const std::set<QueueId> after = stopped_in(next);
   for (const QueueId id : before) {
-    if (!after.contains(id)) log_.info("queue_continued", {{"queue_id", id}});
+    const v1::QueueDefinition* const queue = catalog.find_queue(id);
+    if (after.contains(id) || queue == nullptr) continue;
+    log_.info("queue_continued",
+              {{"vhost", queue->vhost()}, {"queue", queue->name()}, {"queue_id", id}});
   }
   for (const QueueId id : after) {
     const v1::QueueDefinition* const queue = catalog.find_queue(id);

@@ -167,6 +167,17 @@ def test_a_queue_continues_after_a_purge_a_deletion_or_a_shorter_retention(on_di
     eventually(lambda: publisher.accepts("big"))
 
 
+def test_a_stopped_queue_can_be_moved_to_another_queue_of_its_node(on_disks):  # noqa: F811
+    cluster = on_disks(400)
+    publisher = Publisher(cluster)
+    for queue in "big", "parked":
+        publisher.channel.declare(queue)
+    count = publisher.fill("big")
+    wait_for_stop(cluster)
+    cluster.segue("move", "big", "-q", "parked")
+    assert publisher.channel.ready("parked") == count
+
+
 def test_many_fast_publishers_of_several_backlogs_leave_room(on_disks):  # noqa: F811
     # The node's window keeps the WAL in proportion to this small disk. The publishes then pile up in the router.
     cluster = on_disks(300, settings={"storage": STORAGE | {"free_disk_limit": "64MiB"},

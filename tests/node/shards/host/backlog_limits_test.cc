@@ -44,7 +44,7 @@ class LimitedDisk {
   std::uint64_t size(std::uint64_t queue) { return use.queues[QueueId(queue)]; }
   bool is_stopped(std::uint64_t queue) const {
     const auto found = limits.find(QueueId(queue));
-    return found != limits.end() && found->second.allowance() == 0;
+    return found != limits.end() && found->second.is_stopped();
   }
 
   DiskUse use;
@@ -100,7 +100,7 @@ TEST(BacklogLimits, ALargeQueueThatOnlyFluctuatesContinuesWhileAGrowingOneStops)
   EXPECT_GT(disk.use.room, kLimitedSpace / 50);
   const std::uint64_t room = disk.use.room;
   disk.fill(1, kLimitedStep / 10);
-  EXPECT_GT(disk.use.room, room / 4 * 3);
+  EXPECT_GT(disk.use.room, room - kLimitedSpace / 80);  // its half of the slack
 }
 
 TEST(BacklogLimits, AStoppedQueueContinuesOnceItShrinksOrTheDiskGrows) {
@@ -125,6 +125,37 @@ TEST(BacklogLimits, AStoppedQueueContinuesOnceItShrinksOrTheDiskGrows) {
   disk.use.queues.clear();
   disk.measure();
   EXPECT_TRUE(disk.limits.empty());
+}
+
+TEST(BacklogLimits, AQueueOfConstantSizeIsNotStoppedByABriefShortage) {
+  LimitedDisk disk(kLimitedSpace);
+  disk.force(1, kLimitedSpace / 10 * 8);
+  for (; disk.use.room > 2 * kLimitedStep; disk.use.room -= kLimitedStep / 10) {
+    ASSERT_TRUE(disk.publish(1, 2 * kLimitedStep));
+    ASSERT_FALSE(disk.is_stopped(1));
+    disk.consume(1, 2 * kLimitedStep);
+  }
+}
+
+TEST(BacklogLimits, AStoppedQueueCanBeMovedToAnotherOnItsDisk) {
+  LimitedDisk disk(kLimitedSpace);
+  disk.fill(1, kLimitedStep);
+  while (disk.size(1) > 0) {
+    ASSERT_TRUE(disk.publish(2, std::min(disk.size(1), 10 * kLimitedStep)));
+    ASSERT_FALSE(disk.is_stopped(2));
+    disk.consume(1, 10 * kLimitedStep);
+  }
+}
+
+TEST(BacklogLimits, AnotherQueuesFluctuationsDoNotAddUp) {
+  LimitedDisk disk(kLimitedSpace);
+  for (int round = 0; round < 100; ++round) {
+    disk.fill(1, kLimitedStep);
+    disk.force(2, 30 * kLimitedStep);
+    disk.fill(1, kLimitedStep);
+    disk.consume(2, 30 * kLimitedStep);
+  }
+  EXPECT_GT(disk.use.room, kLimitedSpace / 16);
 }
 
 TEST(BacklogLimits, QueuesAreNotBlamedForADiskThatOtherFilesFill) {
@@ -160,7 +191,7 @@ TEST(BacklogLimits, OnlyLargeGrowingQueuesStopAndEachCanBeDrained) {
       ASSERT_LE(disk.limits.size(), kMaxBacklogs);
       for (const auto& [queue, limit] : disk.limits) {
         ASSERT_GT(limit.bytes, space / kMaxBacklogs);
-        if (!limit.is_stopped || before.at(queue).is_stopped) continue;
+        if (!limit.is_stopped() || before.at(queue).is_stopped()) continue;
         ASSERT_GT(limit.bytes, before.at(queue).bytes) << "it stopped without growing";
         ASSERT_LE(disk.use.room, space / 10) << "it stopped too early";
         ASSERT_TRUE(has_stopped || disk.use.room >= space / 20) << "the first stop came too late";
