@@ -42,20 +42,19 @@ def consume_despite_refusals(cluster, version, **login):
         assert payloads(one for one in service.drain() if one.topic == "status") == ["first", "second", "third"]
 
 
-def fill(cluster, body, fills_disk=False, **login):
-    """Fills the session "service" until a QoS 0 message is held. Its backlog has QoS 1."""
+def subscribe_service(cluster, **login):
     service = keep(cluster, "service", **login)
     service.subscribe("data", "status", qos=1)
     service.disconnect()
+
+
+def fill(cluster, body, **login):
+    """Fills the session "service" until a QoS 0 message is held. Its backlog has QoS 1."""
+    subscribe_service(cluster, **login)
     with connect(cluster, **login) as sensor:
         for _ in range(5000):
-            if not fills_disk and held(cluster) > 0:
+            if held(cluster) > 0:
                 return sensor.ping()
-            if "event=queue_stopped" in cluster.log("n1"):
-                # The session's backlog leaves room for other queues, so another file must take that.
-                add_ballast(cluster, "n1", free_mib=14)
-                sensor.send_publish("data")
-                return eventually(lambda: held(cluster) > 0)
             sensor.send_publish("data", body, qos=1)
             sensor.send_publish("data")
             sensor.ping()
@@ -65,8 +64,15 @@ def fill(cluster, body, fills_disk=False, **login):
 @pytest.mark.not_sanitized("fills a disk")
 @pytest.mark.parametrize("version", [V3, V5])
 def test_a_client_that_publishes_can_empty_a_full_disk(on_disks, version):  # noqa: F811
-    cluster = on_disks(60, mqtt=True)
-    fill(cluster, bytes(128 << 10), fills_disk=True)
+    cluster = on_disks(200, mqtt=True)
+    subscribe_service(cluster)
+    with connect(cluster) as sensor:
+        for _ in range(300):
+            assert sensor.publish("data", bytes(256 << 10), qos=1).reason == 0
+        # A backlog leaves room for other queues, so another file must take that.
+        add_ballast(cluster, "n1")
+        sensor.send_publish("data")
+        eventually(lambda: held(cluster) > 0)
     consume_despite_refusals(cluster, version)
 
 
@@ -78,16 +84,19 @@ def test_a_client_of_mqtt_3_that_publishes_can_empty_a_full_virtual_host(broker)
     consume_despite_refusals(broker.cluster, V3, **broker.login)
 
 
-def add_ballast(cluster, node, free_mib):
+def add_ballast(cluster, node):
     ballast = cluster.data_dir(node) / "ballast"
-    ballast.write_bytes(bytes(max(0, shutil.disk_usage(ballast.parent).free - (free_mib << 20))))
+    with ballast.open("wb", buffering=0) as file:
+        # The node may be growing its own files meanwhile.
+        while shutil.disk_usage(ballast.parent).free > 8 << 20:
+            file.write(bytes(64 << 10))
     eventually(lambda: cluster.get(f"nodes/{node}")["disk_free_alarm"])
     return ballast
 
 
 @contextlib.contextmanager
 def full_disk(cluster, node):
-    ballast = add_ballast(cluster, node, free_mib=8)
+    ballast = add_ballast(cluster, node)
     yield
     ballast.unlink()
 
