@@ -223,10 +223,11 @@ void SessionConnection::read_input() {
 
 bool SessionConnection::has_full_window() const {
   if (shared_.batches.stalled()) return true;
-  // While blocked, do not read one more message: it would stay in memory until the block ends.
+  // While blocked, do not read one more message: it would stay in memory until the block ends. A
+  // worker is read further, because its acknowledgements follow its result.
   const Session* const session = shared_.link.session();
   return session != nullptr && session->ledger()->is_blocked(router_.time.now) &&
-         !session->ledger()->has_room(1, 0, 0);
+         !session->ledger()->has_room(1, 0, 0) && !router_.core.has_unsettled(*session);
 }
 
 void SessionConnection::admit_input() {
