@@ -15,12 +15,14 @@ namespace segue::simulation {
 namespace {
 
 constexpr std::uint64_t kSubstituteDiskLimit = 8 << 20;
-const Layout kSpareNodes{.nodes = 5,
-                         .factor = 3,
-                         .replace_after = 30s,
-                         .memory_limit = 64 << 20,
-                         .checkpoint_wal_bytes = 256 << 10,
-                         .free_disk_limit = kSubstituteDiskLimit};
+Layout with_spare_nodes() {
+  return {.nodes = 5,
+          .factor = 3,
+          .replace_after = 30s,
+          .memory_limit = 64 << 20,
+          .checkpoint_wal_bytes = 256 << 10,
+          .free_disk_limit = kSubstituteDiskLimit};
+}
 
 std::set<std::string> nodes_in_record(Scenario& s) {
   std::set<std::string> nodes;
@@ -53,7 +55,7 @@ void expect_return_to(Scenario& s, const std::set<std::string>& nodes) {
 
 TEST(FullDiskScenario, SubstitutesKeepAShardOpenUntilSpaceReturns) {
   for (const bool leader_is_full : {false, true}) {
-    Scenario::play(kSpareNodes, [&](Scenario& s) {
+    Scenario::play(with_spare_nodes(), [&](Scenario& s) {
       const std::set<std::string> original = store_two_megabytes(s);
       SimulatedNode& first = s.follower(0);
       SimulatedNode& second = s.follower(1);
@@ -72,7 +74,7 @@ TEST(FullDiskScenario, SubstitutesKeepAShardOpenUntilSpaceReturns) {
 }
 
 TEST(FullDiskScenario, ASubstituteLeadsAfterTheLeaderFails) {
-  Scenario::play(kSpareNodes, [](Scenario& s) {
+  Scenario::play(with_spare_nodes(), [](Scenario& s) {
     const std::set<std::string> original = store_two_megabytes(s);
     SimulatedNode& first = s.follower(0);
     SimulatedNode& second = s.follower(1);
@@ -93,7 +95,7 @@ TEST(FullDiskScenario, ASubstituteLeadsAfterTheLeaderFails) {
 }
 
 TEST(FullDiskScenario, AShardWithSubstitutesCanLeaveItsFullHome) {
-  Scenario::play(kSpareNodes, [](Scenario& s) {
+  Scenario::play(with_spare_nodes(), [](Scenario& s) {
     const std::set<std::string> original = store_two_megabytes(s);
     const std::string target = s.outsider().id();
     for (const std::string& id : original) raise_disk_alarm(s.cluster().node(id));
@@ -108,7 +110,7 @@ TEST(FullDiskScenario, AShardWithSubstitutesCanLeaveItsFullHome) {
 }
 
 TEST(FullDiskScenario, AReplacedReplicaDoesNotReturnToTheSpaceThatItFreed) {
-  Scenario::play(kSpareNodes, [](Scenario& s) {
+  Scenario::play(with_spare_nodes(), [](Scenario& s) {
     const std::set<std::string> original = store_two_megabytes(s);
     SimulatedNode& full = s.follower(0);
     full.limit_disk(kSubstituteDiskLimit - (64 << 10));
@@ -127,7 +129,7 @@ TEST(FullDiskScenario, AReplacedReplicaDoesNotReturnToTheSpaceThatItFreed) {
 }
 
 TEST(FullDiskScenario, AShardGetsNoSubstituteOnANodeThatItWouldFill) {
-  Scenario::play(kSpareNodes, [](Scenario& s) {
+  Scenario::play(with_spare_nodes(), [](Scenario& s) {
     const std::set<std::string> original = store_two_megabytes(s);
     for (SimulatedNode& node : s.cluster().nodes()) {
       if (!original.contains(node.id())) node.limit_disk(2 * kSubstituteDiskLimit + (1 << 20));
@@ -141,7 +143,7 @@ TEST(FullDiskScenario, AShardGetsNoSubstituteOnANodeThatItWouldFill) {
 }
 
 TEST(FullDiskScenario, ASubstituteStaysWhileADiskHoversAroundItsLimit) {
-  Scenario::play(kSpareNodes, [](Scenario& s) {
+  Scenario::play(with_spare_nodes(), [](Scenario& s) {
     const std::set<std::string> original = store_two_megabytes(s);
     SimulatedNode& first = s.follower(0);
     SimulatedNode& second = s.follower(1);
