@@ -1,5 +1,6 @@
 """A backlog stops its own queue before it fills a disk. The small disks need permission to mount a tmpfs."""
 
+import functools
 import itertools
 import re
 import shutil
@@ -16,13 +17,23 @@ from mqtt_client import PUBACK, V3, Closed
 from mqtt_routers import connect, keep, queue_of, resume
 from native_session import Session
 from queue_helpers import open_channel, set_policy, status, take
-from small_disks import STORAGE, on_disks  # noqa: F401 (a fixture)
+from small_disks import STORAGE
+from small_disks import on_disks as on_small_disks  # noqa: F401 (a fixture)
 
 pytestmark = pytest.mark.slow  # needs root
 
 BODY = bytes(256 << 10)
 DISK_MIB = 120
 ROOT = ("root", "root")
+# The WAL must vary by less than the 8 MiB that a backlog leaves on such a small disk.
+SMALL_WAL = {"storage": STORAGE | {"checkpoint_wal_bytes": "1MiB", "wal_file_bytes": "1MiB",
+                                   "wal_reserve_bytes": "1MiB"},
+             "limits": {"max_message_bytes": "300KiB", "max_frame_bytes": "1000KiB"}}
+
+
+@pytest.fixture
+def on_disks(on_small_disks):  # noqa: F811
+    return functools.partial(on_small_disks, settings=SMALL_WAL)
 
 
 class Publisher:
@@ -63,7 +74,7 @@ def rejection(cluster, key, exchange="", login=("guest", "guest")):
     return error
 
 
-def stopped_cluster(on_disks, arguments=None, **options):  # noqa: F811
+def stopped_cluster(on_disks, arguments=None, **options):
     """Returns a cluster whose queue "big" is stopped, a Publisher, and the number of messages in that queue."""
     cluster = on_disks(DISK_MIB, **options)
     publisher = Publisher(cluster)
@@ -73,7 +84,7 @@ def stopped_cluster(on_disks, arguments=None, **options):  # noqa: F811
     return cluster, publisher, count
 
 
-def test_a_backlog_stops_only_its_own_queue_and_is_named(on_disks):  # noqa: F811
+def test_a_backlog_stops_only_its_own_queue_and_is_named(on_disks):
     cluster, publisher, count = stopped_cluster(on_disks)
     for number in range(12):
         publisher.channel.declare(f"short{number}")
@@ -101,7 +112,7 @@ def test_a_backlog_stops_only_its_own_queue_and_is_named(on_disks):  # noqa: F81
     assert 0 < extra < count
 
 
-def test_a_fan_out_is_rejected_as_a_whole_or_waits(on_disks):  # noqa: F811
+def test_a_fan_out_is_rejected_as_a_whole_or_waits(on_disks):
     cluster, publisher, count = stopped_cluster(on_disks)
     channel = publisher.channel
     channel.declare("short")
@@ -125,7 +136,7 @@ def test_a_fan_out_is_rejected_as_a_whole_or_waits(on_disks):  # noqa: F811
     eventually(lambda: not alarms(cluster))
 
 
-def test_dead_letters_due_messages_and_its_consumers_publishes_enter_a_stopped_queue(on_disks):  # noqa: F811
+def test_dead_letters_due_messages_and_its_consumers_publishes_enter_a_stopped_queue(on_disks):
     cluster = on_disks(DISK_MIB, wall_clock=True)
     publisher = Publisher(cluster)
     channel = publisher.channel
@@ -146,7 +157,7 @@ def test_dead_letters_due_messages_and_its_consumers_publishes_enter_a_stopped_q
     assert not publisher.accepts("big")
 
 
-def test_a_queue_continues_after_a_purge_a_deletion_or_a_shorter_retention(on_disks):  # noqa: F811
+def test_a_queue_continues_after_a_purge_a_deletion_or_a_shorter_retention(on_disks):
     cluster, publisher, _ = stopped_cluster(on_disks, {"x-partitions": 4})
     channel = publisher.channel
     channel.call(spec.Queue.Purge(queue="big"))
@@ -167,7 +178,7 @@ def test_a_queue_continues_after_a_purge_a_deletion_or_a_shorter_retention(on_di
     eventually(lambda: publisher.accepts("big"))
 
 
-def test_a_stopped_queue_can_be_moved_to_another_queue_of_its_node(on_disks):  # noqa: F811
+def test_a_stopped_queue_can_be_moved_to_another_queue_of_its_node(on_disks):
     cluster = on_disks(400)
     publisher = Publisher(cluster)
     for queue in "big", "parked":
@@ -178,7 +189,7 @@ def test_a_stopped_queue_can_be_moved_to_another_queue_of_its_node(on_disks):  #
     assert publisher.channel.ready("parked") == count
 
 
-def test_many_fast_publishers_of_several_backlogs_leave_room(on_disks):  # noqa: F811
+def test_many_fast_publishers_of_several_backlogs_leave_room(on_disks):
     # The node's window keeps the WAL in proportion to this small disk. The publishes then pile up in the router.
     cluster = on_disks(300, settings={"storage": STORAGE | {"free_disk_limit": "64MiB"},
                                       "limits": {"node_publish_window_bytes": "2MiB"}})
@@ -206,7 +217,7 @@ def test_many_fast_publishers_of_several_backlogs_leave_room(on_disks):  # noqa:
     eventually(lambda: publisher.accepts("short"))
 
 
-def test_the_short_disk_of_a_follower_stops_the_queue(on_disks):  # noqa: F811
+def test_the_short_disk_of_a_follower_stops_the_queue(on_disks):
     cluster = on_disks(2 * DISK_MIB, 2 * DISK_MIB, DISK_MIB, replicas=3)
     cluster.wait_until_in_sync()
     publisher = Publisher(cluster)
@@ -226,7 +237,7 @@ def test_the_short_disk_of_a_follower_stops_the_queue(on_disks):  # noqa: F811
     eventually(lambda: publisher.accepts(big))
 
 
-def test_only_those_who_may_see_a_stopped_queue_learn_its_name(on_disks):  # noqa: F811
+def test_only_those_who_may_see_a_stopped_queue_learn_its_name(on_disks):
     cluster = on_disks(DISK_MIB)
     cluster.api("PUT", "users/root", {"password": "root", "tags": "administrator"})
     cluster.login = ROOT
@@ -248,7 +259,7 @@ def test_only_those_who_may_see_a_stopped_queue_learn_its_name(on_disks):  # noq
     assert count == 1 and not labels.get("queue")
 
 
-def test_mqtt_publishers_wait_for_a_stopped_session(on_disks):  # noqa: F811
+def test_mqtt_publishers_wait_for_a_stopped_session(on_disks):
     cluster = on_disks(DISK_MIB, mqtt=True)
     with keep(cluster, "service") as service:
         service.subscribe("data", qos=1)
