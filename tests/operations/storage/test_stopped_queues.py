@@ -3,7 +3,6 @@
 import functools
 import itertools
 import re
-import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -165,7 +164,8 @@ def test_a_queue_continues_after_a_purge_a_deletion_or_a_shorter_retention(on_di
     channel.call(spec.Queue.Delete(queue="big"))
 
     def refill(arguments):
-        eventually(lambda: not alarms(cluster) and shutil.disk_usage(cluster.data_dir("n1")).free > 60 << 20)
+        # Space that returned later would let the new queue continue.
+        eventually(lambda: not alarms(cluster) and cluster.get("nodes/n1")["disk_free"] > (DISK_MIB - 15) << 20)
         channel.declare("big", arguments=arguments)
         publisher.fill("big")
         wait_for_stop(cluster)
