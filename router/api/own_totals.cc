@@ -43,7 +43,8 @@ Status count_queues(ApiSession& session, const std::string& vhost, VhostTotals::
 
 Status count_own_queues(Call& call, const std::vector<v1::VhostDescription>& vhosts,
                         v1::ClusterStatusOk& status) {
-  // Counting a queue takes about a fortieth of this, which bounds the CPU time of any polling.
+  // Counting a queue takes about a fortieth of this time, so polling uses at most that share of a
+  // CPU.
   constexpr std::chrono::microseconds kAgePerQueue{500};
   std::chrono::microseconds max_age{0};
   for (const v1::VhostDescription& vhost : vhosts)

@@ -33,7 +33,8 @@ class StoppedQueues {
   bool empty() const { return limits_.empty(); }
 
   bool is_stopped(QueueId queue) const;
-  /// Returns true unless a node has stopped the queue. It can then only await the nodes' answers.
+  /// Returns true unless a node has stopped the queue. Publishes to a queue with an allowance wait
+  /// only until earlier ones are answered.
   bool has_allowance(QueueId queue) const;
   /// Returns true if the queue is stopped for `session`, which may be null. The queue's own
   /// consumers are exempt, because they may have to publish before they can acknowledge.

@@ -146,7 +146,8 @@ class SessionCore {
 
   // ---- closing
 
-  /// See SessionTable::set_left().
+  /// Records that the client has disconnected while its publishes wait. The session stays until
+  /// they are stored, but no longer counts towards the limits on sessions and channels.
   void on_client_left(Session& session) { sessions_.set_left(session); }
   /// Deletes the exclusive queues of a session whose client has left, so that they can be declared
   /// again while its publishes still wait.

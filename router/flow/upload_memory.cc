@@ -17,8 +17,8 @@ constexpr std::int64_t kMinBytesPerSecond = 12 << 10;
 constexpr Duration kMaxLag = std::chrono::seconds(30);
 // A client that is sending delivers new bytes within this time of being read.
 constexpr Duration kResponseTime = std::chrono::seconds(1);
-// Memory is lent on trust for this long. An upload may exceed the limit if it would finish within
-// this time. One that is admitted after many have stalled must show within it that it is alive.
+// An upload may exceed the limit if it would finish within this time. After many uploads have
+// stalled, a newly admitted one is also closed if it sends nothing within this time.
 constexpr Duration kTrialTime = std::chrono::seconds(3);
 // A message of unknown size may be small. It may grow this far although others wait.
 constexpr std::uint64_t kMaxGuessedBytes = 256 << 10;
@@ -78,7 +78,7 @@ void UploadMemory::update(std::uint64_t budget, std::uint64_t charged_bytes,
   draining_bytes_ = 0;
   for (const auto& [vhost, bytes] : draining_) draining_bytes_ += bytes;
   has_changed_ = true;
-  // Take back the memory that a silent upload has not filled, if others wait for it.
+  // If a client has stopped sending, pass the unused part of its reservation to waiting uploads.
   for (Upload* const upload : awaited_uploads()) {
     if (upload->state_ == Upload::State::kAdmitted && upload->lag() >= kResponseTime &&
         upload->need_.next < upload->reserved_bytes())

@@ -211,7 +211,8 @@ void MemoryGovernor::send_windows(const std::vector<Session*>& publishers) {
         std::min(upload_memory_.bytes_outside(publishers[i]->identity().vhost), headroom);
     const std::uint64_t charged = left_after(charged_bytes_, foreign_uploads);
     std::uint64_t room = left_after(shares.window_bytes(), charged);
-    // What waits may never be freed, so it must not close the windows of the others.
+    // Waiting publishes may hold their memory forever, so they must not close other publishers'
+    // windows.
     if (!waits) room = std::max(room, std::min(waiting_bytes_, left_after(budget_, charged)) / 8);
     // Leave a share for the next publisher.
     std::uint64_t share = room / (publishers.size() - waiting + waiting_rivals + 1);

@@ -31,7 +31,8 @@ constexpr Duration kPacingBurst = std::chrono::milliseconds(60);
 constexpr Duration kMaxPacingPause = std::chrono::seconds(1);
 // Clients are not told that a shard is blocked while it pauses for less than this, as in a move.
 constexpr Duration kUnreportedPause = std::chrono::seconds(1);
-// How often review_unsent() runs. That visits each unsent publish.
+// The interval between calls of review_unsent(), which visits every unsent publish and is therefore
+// too expensive for each tick.
 constexpr Duration kUnsentReviewInterval = std::chrono::milliseconds(200);
 
 // Returns the part of the node's window that a publish occupies. Credit ignores headers, but large

@@ -24,8 +24,8 @@ struct OperationScope {
 /// Finds out whether an operation depends on a publish that has not been stored.
 ///
 /// A routed publish keeps its queues, so only an operation on one of those depends on it. For a
-/// publish that is not routed yet, the exchanges on its path count too. A short-lived view: keep no
-/// object beyond the current call.
+/// publish that is not routed yet, the exchanges on its path count too. It refers to the publish
+/// path's state, so create one for each check.
 class PublishDependence {
  public:
   /// Returns true for the sequence numbers of the publishes to examine.

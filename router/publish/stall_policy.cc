@@ -20,13 +20,14 @@ bool is_lack_of_space(StallCause cause) {
 StallAction action_without_rejection(WhenStalled policy, StallCause cause, Duration lasted,
                                      Duration timeout) {
   using enum StallAction;
-  // Too many blocked sessions are closed, so a short outage must not count.
+  // The router closes blocked sessions if there are too many, so a short outage blocks none.
   if (is_lack_of_space(cause) || lasted >= timeout) {
     if (policy == WhenStalled::kBlock) return kBlock;
     // A publish must be routed before it can be held.
     return cause == StallCause::kCatalog ? kRouteAnyway : kHoldOrDrop;
   }
-  // MessageSender repeats a retained message once its late copy is stored, so it must see that.
+  // Do not hold a retained message early. MessageSender needs its real outcome, because it repeats
+  // the message if its copy was stored late.
   if (policy != WhenStalled::kHold || cause != StallCause::kShardUnavailable) return kWait;
   return lasted >= kLosslessStall ? kHoldOrDrop : lasted >= kUnheldStall ? kHoldOrWait : kWait;
 }
@@ -40,7 +41,8 @@ StallPlan decide_stall(WhenStalled policy, StallCause cause, const TimeWaited& w
     const bool is_final = is_lack_of_space(cause) && cause != StallCause::kFollowerFull;
     return {is_final || waited.publish >= timeout ? StallAction::kReject : StallAction::kWait};
   }
-  // These times count for the cause. Otherwise a broadcast would advance by only one window per
+  // Measure from the start of the cause, not of each publish. Otherwise a broadcast would advance
+  // by only one window per
   // timeout, and clients that reconnect would never count as blocked.
   return {action_without_rejection(policy, cause, waited.cause, timeout),
           waited.shard_down >= timeout};

@@ -38,7 +38,8 @@ enum class StallCause : std::uint8_t {
   kResize,            // the session's publishes to the queue's earlier partitions are unanswered
 };
 
-/// Duration::max() means that further waiting is pointless.
+/// The times that decide_stall() compares with its timeouts. A caller passes Duration::max() to end
+/// a wait at once, for example because the publish's session has closed.
 struct TimeWaited {
   /// How long this publish has waited without any progress.
   Duration publish{};

@@ -143,8 +143,8 @@ class BufferedSocket {
   /// window of `session` and uploads() allow. `session` is null before the login has ended. Call at
   /// the end of each poll().
   void allow_input(const Session* session);
-  /// Call instead of allow_input() to read at most the least read-ahead more. An unfinished message
-  /// gives up its upload.
+  /// Stops reading the socket, apart from the minimum read-ahead, and releases the upload memory of
+  /// an unfinished message. Call it instead of allow_input().
   void hold_input();
   /// Returns true if the socket is not read, because too much input is unconsumed or unfinished.
   bool input_paused() const { return input_.received() >= allowed_; }

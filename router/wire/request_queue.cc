@@ -56,7 +56,8 @@ void RequestQueue::send_first() {
 void RequestQueue::on_reply(Entries::iterator entry, v1::Reply& reply, const SharedBytes& body) {
   constexpr std::chrono::milliseconds kRetryBackoff{200};
   const TimePoint now = services_.time.now;
-  // Giving up would close the connection, which loses the publishes that are still in its socket.
+  // Retry without a time limit while an earlier publish waits. A failed request would close the
+  // connection, and lose the publishes that the router has not read yet.
   if (context_.order.has_overtaken()) entry->give_up_at = TimePoint::max();
   if (!is_temporary(code_from_number(reply.error().code())) || now >= entry->give_up_at)
     return finish(sent_, entry, reply, body);

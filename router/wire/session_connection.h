@@ -207,7 +207,7 @@ class SessionConnection : public WireConnection, protected SessionLink::Owner {
   Duration heartbeat_interval_{};
   Duration input_timeout_{};
   bool keeps_publishes_ = false;  // even if the client goes while they wait
-  bool takes_rest_ = false;       // of the input that was read, because the client has gone
+  bool takes_rest_ = false;       // the client has gone, so parse all buffered input
   bool logging_in_ = false;
   bool checks_only_password_ = false;  // in the current login
   bool login_pauses_input_ = false;

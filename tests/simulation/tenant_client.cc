@@ -111,7 +111,7 @@ void TenantClient::on_deliver(const v1::Deliver& deliver, std::string_view bodie
   std::vector<Delivery> finished;
   std::uint64_t tag = deliver.first_tag();
   for (const std::uint32_t bytes : deliver.batch().messages().sizes()) {
-    // Nothing requeues this client's messages, so each delivery must be the first one.
+    // This client acknowledges every message and never disconnects, so a redelivery is a fault.
     const auto message =
         run_.messages().on_delivered(id(), bodies.substr(0, bytes), /*redelivered=*/false);
     if (!message) return;

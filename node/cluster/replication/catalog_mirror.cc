@@ -86,7 +86,8 @@ void copy_records(const ReplicationContext& context, CatalogLeader& leader) {
     const v1::ReplicaSet* record = context.records.find(placed_shard(placement));
     if (record == nullptr || record->version() < placement.replica_set().version()) continue;
     const auto replicas = static_cast<std::uint32_t>(record->replicas_size());
-    // Substitutes keep a shard above its factor, so a move also ends once it has left its source.
+    // A shard with substitutes has more replicas than its factor. Its move therefore also ends once
+    // the source node has no replica.
     const bool has_left = replicas <= record->factor() || !find_replica(*record, placement.home());
     const bool moved = record->leader() == placement.move().target() && has_left;
     if (!moved && record->version() == placement.replica_set().version()) continue;

@@ -64,7 +64,7 @@ class FollowerSet {
  private:
   bool can_join(FollowerProgress& follower) const;
   bool is_candidate(const std::string& node) const;
-  /// Leaves the zone empty.
+  /// Returns the state of `node` for choose_replicas(). The caller must set its zone.
   ReplicaCandidate describe_candidate(const std::string& node) const;
   /// Returns about how many bytes a new copy takes. Measures that at most once per lease.
   std::uint64_t copy_bytes() const;

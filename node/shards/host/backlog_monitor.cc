@@ -22,7 +22,7 @@ constexpr Duration kNearBacklogPause = std::chrono::milliseconds(5);
 constexpr Duration kFarBacklogPause = std::chrono::milliseconds(100);
 constexpr std::size_t kLanesPerBacklogPause = 1024;
 
-/// Returns true if the routers and operators can do with the old report.
+/// Returns true if a backlog has changed too little to be reported again.
 bool is_close_enough(const v1::Backlog& reported, const v1::Backlog& now) {
   const auto is_within = [](std::uint64_t one, std::uint64_t other, std::uint64_t fraction) {
     return std::max(one, other) - std::min(one, other) <= std::min(one, other) / fraction;
@@ -38,7 +38,7 @@ bool BacklogMonitor::step(const CatalogState& catalog, bool catalog_is_current,
   std::size_t visits = 0;
   auto shard = shards_.all().lower_bound(pass_.next_shard);
   for (; shard != shards_.all().end() && visits < kLanesPerBacklogStep; ++shard) {
-    // An outdated copy does not shrink when its queue is drained, so it would stop it for good.
+    // An outdated copy does not shrink when its queue is drained, so it must not stop the queue.
     const v1::ShardPlacement& placement = catalog.placement(shard->first);
     const bool is_placed_here = is_replicated(placement) ? is_in_sync(placement.replica_set(), self)
                                                          : placement.node() == self;
@@ -112,7 +112,8 @@ std::vector<v1::Backlog> BacklogMonitor::decide() {
   std::vector<v1::Backlog> backlogs;
   for (const auto& [id, limit] : limits_) {
     if (limit.allowance > kReportedAllowance || !pass.current.contains(id)) continue;
-    // On a full disk, a queue that has not grown is no more to blame than the others.
+    // A full disk blocks all publishes anyway, so report only the queues whose growth has filled
+    // it.
     if (!limit.is_stopped() && gate_.out_of_space()) continue;
     v1::Backlog& backlog = backlogs.emplace_back();
     backlog.set_queue_id(id.value);

@@ -65,7 +65,7 @@ std::shared_ptr<const AwaitedKeys> awaited_keys_of(const v1::QueueDefinition& pa
       resize_key_source(partition), std::vector<std::uint32_t>(hashes.begin(), hashes.end())});
 }
 
-/// Explains the argument of ShardHost::throttle().
+/// Returns the text for a client whose publish is refused because a replica slows the shard down.
 std::string throttle_text(const v1::Throttle& cause) {
   if (cause.reason() == v1::THROTTLE_CATCH_UP) return "another copy is catching up";
   return fmt::format("its replica on node {} is short of {}", cause.node(),

@@ -32,7 +32,8 @@ class IncomingLink : public Link {
  protected:
   /// Tops up the credit to `limit` minus the `unfinished` deliveries, once half of it is free.
   void grant_credit(std::uint32_t limit, std::size_t unfinished);
-  /// Sees the start of an incomplete pre-settled message. `bytes` is 0 if its size is not known.
+  /// Called with the start of an incomplete pre-settled message. `bytes` is 0 if its size is not
+  /// known.
   virtual void on_first_part(std::string_view /*part*/, std::size_t /*bytes*/) {}
   /// Takes a complete message. An error detaches the link.
   virtual Status on_message(Delivery delivery, BodyView message) = 0;

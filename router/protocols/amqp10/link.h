@@ -59,7 +59,7 @@ class Link {
   virtual void on_flow(const LinkFlow& flow) = 0;
   /// Takes a transfer frame. An error detaches the link.
   virtual Status on_transfer(Composite& fields, std::string_view payload) = 0;
-  /// Sees the `start` of the payload of a transfer frame that has not arrived completely.
+  /// Called with the `start` of the payload of a transfer frame that is still incomplete.
   virtual void on_transfer_start(Composite& /*fields*/, std::string_view /*start*/,
                                  std::size_t /*frame_bytes*/) {}
   /// `closed` is the frame's field, which the answer repeats.

@@ -47,7 +47,8 @@ TEST(StallPolicyTest, DecidesEveryPolicyForEveryCause) {
       Row{kCatalog, {29s, 29s}, {kWait, kWait, kWait, kWait}},
       Row{kCatalog, {0s, 30s}, {kWait, kBlock, kRouteAnyway, kRouteAnyway}},
       Row{kCatalog, {30s, 30s}, {kReject, kBlock, kRouteAnyway, kRouteAnyway}},
-      // A router that has never had a complete catalog.
+      // A router that has never received the whole catalog passes an endless wait, so it rejects at
+      // once.
       Row{kCatalog, {kEver, 0s}, {kReject, kWait, kWait, kWait}},
       Row{kResize, {29s, 29s}, {kWait, kWait, kWait, kWait}},
       Row{kResize, {30s, 30s}, {kReject, kBlock, kHoldOrDrop, kHoldOrDrop}},

@@ -47,7 +47,7 @@ std::string wanted_among(std::string_view nodes) {
 TEST(ReplicaChoice, FollowsTheTable) {
   for (const auto& [nodes, wanted] : {
            std::pair("ccc++", "ccc  "),
-           // Substitutes are added only for the replicas that min_in_sync lacks.
+           // A shard gets only as many substitutes as it needs to have min_in_sync usable replicas.
            std::pair("ccf++", "ccf  "),
            std::pair("cff++", "cff+ "),
            std::pair("cfu++", "cfu+ "),
