@@ -2,7 +2,7 @@
 set(layers base base/peer
            queues/dedupe queues/messages queues/consumer queues
            shards/log shards shards/paging shards/retention shards/delivery shards/dead_letter shards/host
-           catalog
+           catalog/last_start catalog
            cluster/history cluster/transfer cluster/single_copy cluster/replication cluster/placement cluster/etcd
            tools)
 

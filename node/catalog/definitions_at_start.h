@@ -13,7 +13,7 @@
 #include "common/definitions/importer.h"
 #include "common/process/logging.h"
 #include "node/catalog/catalog_leader.h"
-#include "node/catalog/last_start.h"
+#include "node/catalog/last_start/last_start.h"
 
 namespace segue::node {
 

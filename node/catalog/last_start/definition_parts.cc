@@ -1,4 +1,4 @@
-#include "node/catalog/definition_parts.h"
+#include "node/catalog/last_start/definition_parts.h"
 
 #include <fmt/format.h>
 

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "common/base/status.h"
-#include "node/catalog/definition_parts.h"
+#include "node/catalog/last_start/definition_parts.h"
 
 namespace segue::node {
 

@@ -1,4 +1,4 @@
-#include "node/catalog/last_start.h"
+#include "node/catalog/last_start/last_start.h"
 
 #include <fmt/format.h>
 
