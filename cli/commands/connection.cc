@@ -42,9 +42,11 @@ Result<std::uint64_t> number_of(const std::string& id) {
 }
 
 /// Returns text such as "running" or "blocked (disk_alarm on n1)".
-std::string state_text(const v1::Throttle& throttle) {
-  if (throttle.reason() == v1::THROTTLE_NONE) return connection_state(throttle);
-  return fmt::format("{} ({})", connection_state(throttle), throttle_summary(throttle));
+std::string state_text(const v1::SessionDescription& session) {
+  const v1::Throttle& throttle = session.throttle();
+  std::string text = connection_state(throttle);
+  if (throttle.reason() != v1::THROTTLE_NONE) text += " (" + throttle_summary(throttle) + ")";
+  return session.client_has_left() ? text + ", client has left" : text;
 }
 
 /// Returns the consumer's queue, followed by its STOMP destination if it has one.
@@ -129,7 +131,7 @@ class ConnectionList final : public ConnectionCommand {
                 protocol_name(session), human_duration(std::max<std::int64_t>(0, age)),
                 grouped(session.consumers()), grouped(session.published()),
                 grouped(session.delivered()), grouped(session.unconfirmed()),
-                state_text(session.throttle()), or_dash(session.client_name())});
+                state_text(session), or_dash(session.client_name())});
   }
 
   static constexpr auto kRight = Table::Align::kRight;
@@ -198,7 +200,7 @@ class ConnectionShow final : public ConnectionCommand {
     table.add(
         {"protocol", protocol_name(session_) + ", " + counted(session_.channels(), "channel")});
     table.add({"opened", local_time(session_.opened_ms())});
-    table.add({"state", state_text(session_.throttle())});
+    table.add({"state", state_text(session_)});
     table.add({"published", fmt::format("{}, {} unconfirmed", grouped(session_.published()),
                                         grouped(session_.unconfirmed()))});
     table.add({"delivered", grouped(session_.delivered())});

@@ -2361,6 +2361,7 @@ components:
         throttle_reason: {type: string, description: "Why publishes or deliveries are slowed down or blocked. Missing while running."}
         throttle_node: {type: string, description: "The node that throttle_reason is about, if any."}
         throttle_queue: {type: string, description: "For the reason backlog, the queue that is stopped."}
+        client_has_left: {const: true, description: "Set if the client has disconnected, and its publishes still wait. Closing the connection drops them."}
         protocol: {type: string, description: "As in RabbitMQ, such as AMQP 1-0, MQTT 3-1-1 or Web STOMP 1.2."}
         channels: {type: integer}
         consumers: {type: integer}

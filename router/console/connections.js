@@ -89,10 +89,12 @@ const STATE_TONES = {running: 'good', flow: 'warn', blocked: 'bad'};
 /** Shows a connection's state, and why its publishes are slowed down or blocked. */
 const connectionState = ({
   state, throttle_reason: reason, throttle_queue: queue, throttle_node: node,
+  client_has_left: hasLeft,
 }) => [
   badge(state, STATE_TONES[state]),
   reason && h('div', h('small.muted',
     `${reason}${queue ? ` of '${queue}'` : ''}${node ? ` on ${node}` : ''}`)),
+  hasLeft && h('div', h('small.muted', 'client has left')),
 ];
 
 export function connectionsPage(scope) {

@@ -129,6 +129,7 @@ v1::SessionDescription LocalClients::describe(const Session& session) const {
   if (v1::Throttle throttle = session.ledger()->throttle(time_.now);
       throttle.reason() != v1::THROTTLE_NONE)
     *description.mutable_throttle() = std::move(throttle);
+  description.set_client_has_left(session.has_left());
   description.set_published(session.ledger()->published());
   description.set_delivered(session.delivered());
   return description;

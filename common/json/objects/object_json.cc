@@ -308,6 +308,7 @@ std::string connection_json(const v1::SessionDescription& connection) {
   if (connection.has_throttle()) json.field("throttle_reason", throttle_name(throttle.reason()));
   if (!throttle.node().empty()) json.field("throttle_node", throttle.node());
   if (!throttle.queue().empty()) json.field("throttle_queue", throttle.queue());
+  if (connection.client_has_left()) json.field("client_has_left", true);
   json.field("protocol", protocol_name(connection));
   if (!connection.mechanism().empty()) json.field("auth_mechanism", connection.mechanism());
   if (connection.protocol() == "amqp10") json.field("container_id", connection.container_id());

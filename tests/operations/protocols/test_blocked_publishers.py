@@ -246,9 +246,12 @@ def test_a_blocked_connection_whose_client_has_gone_takes_no_session(make_cluste
             expect(channel, spec.Connection.Blocked)
         ports = {channel.connection.socket.getsockname()[1] for channel in channels}
         assert ports <= {connection["peer_port"] for connection in broker.get("connections")}
+        assert "client has left" not in broker.segue("connection", "list")
         for channel in channels:
             channel.connection.disconnect()
         eventually(lambda: Scrape(broker, "r1")("segue_router_sessions") == 0, 20)
+        assert ports == {one["peer_port"] for one in broker.get("connections") if one.get("client_has_left")}
+        assert broker.segue("connection", "list").count("client has left") == 3
     eventually(lambda: ports.isdisjoint(connection["peer_port"] for connection in broker.get("connections")), 20)
     assert open_channel(broker).ready(queue) > 1 + len(BODIES)
     assert "event=blocked_publishes_dropped" not in broker.log("r1")
