@@ -130,8 +130,8 @@ class ConnectionList final : public ConnectionCommand {
     table_.add({connection_id(session), or_dash(session.user()), session.vhost(), session.address(),
                 protocol_name(session), human_duration(std::max<std::int64_t>(0, age)),
                 grouped(session.consumers()), grouped(session.published()),
-                grouped(session.delivered()), grouped(session.unconfirmed()),
-                state_text(session), or_dash(session.client_name())});
+                grouped(session.delivered()), grouped(session.unconfirmed()), state_text(session),
+                or_dash(session.client_name())});
   }
 
   static constexpr auto kRight = Table::Align::kRight;
