@@ -128,6 +128,14 @@ bool PublishPath::is_publishing(const Session& session, const v1::QueueDefinitio
   return is_pending(queue) || std::ranges::any_of(queue.partitions(), is_pending);
 }
 
+bool PublishPath::stalls_only_elsewhere(const Session& session, const v1::QueueDefinition& queue,
+                                        std::uint64_t end_seq) const {
+  const PublishLedger& ledger = *session.ledger();
+  const auto is_earlier = [end_seq](std::uint64_t seq) { return seq < end_seq; };
+  return ledger.is_waiting(context_.time.now) && ledger.admitted_end() >= end_seq &&
+         !dependence().exists(session, {.queue = queue.name()}, is_earlier, context_.budget);
+}
+
 void PublishPath::end_session(Session& session) {
   if (const PublishLedger& ledger = *session.ledger();
       ledger.may_block() && ledger.unanswered() > 0 &&

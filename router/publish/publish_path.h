@@ -63,6 +63,10 @@ class PublishPath {
   /// submitted before shards() returned `mark`.
   bool is_publishing(const Session& session, const v1::QueueDefinition& queue,
                      std::uint64_t mark) const;
+  /// Returns true if the session's publishes are stalled, and none before `end_seq` can reach the
+  /// queue. Returns false if finding that out would take too long.
+  bool stalls_only_elsewhere(const Session& session, const v1::QueueDefinition& queue,
+                             std::uint64_t end_seq) const;
   PublishDependence dependence() const { return {context_.catalog, queues_, partitions_}; }
   void end_session(Session& session);
   /// Submits the held publishes whose queues are no longer stopped, ahead of newer ones.

@@ -20,7 +20,8 @@ void GetRequests::get(const RequestContext& context, const Session& session, con
   // Check this first, because the publish may be confirmed before the empty reply is handled.
   std::optional<std::uint64_t> mark;
   if (!publishes_.has_unsubmitted(session, id, end_seq)) mark = publishes_.shards().mark();
-  if (mark && !publishes_.is_publishing(session, **queue, *mark))
+  if (mark ? !publishes_.is_publishing(session, **queue, *mark)
+           : publishes_.stalls_only_elsewhere(session, **queue, end_seq))
     return gets_.get(context, **queue, request.no_ack());
   const Waiting waiting{context, request, id, end_seq, time_.now + kMaxWaitForPublish, mark};
   const auto on_reply = [this, waiting](v1::Reply& reply, const SharedBytes* body) {

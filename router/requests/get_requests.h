@@ -13,7 +13,8 @@ namespace segue::router {
 
 /// Passes Get requests to GetPath. If one finds its queue empty while an earlier publish of the
 /// same session has not been routed, or is on its way to that queue, it waits up to a second for
-/// that publish and asks again. Not thread-safe.
+/// that publish and asks again. It does not wait for stalled publishes to other queues. Not
+/// thread-safe.
 class GetRequests {
  public:
   /// The references must outlive this object.

@@ -264,6 +264,14 @@ TEST_F(PublishQueuesTest, AnEmptyGetWaitsForAPublishThatWaitsForSpace) {
   expect_repeated_get("1");
 }
 
+TEST_F(PublishQueuesTest, AnEmptyGetDoesNotWaitForAStalledPublishToAnotherQueue) {
+  report_usage(1000);
+  publish(session, {{"", "a", "1"}}, {.when_stalled = WhenStalled::kBlock});
+  get("b");
+  EXPECT_EQ(answer_gets(), 1);
+  EXPECT_TRUE(has_reply());
+}
+
 TEST_F(PublishQueuesTest, AnEmptyGetWaitsForAPublishThatWaitsForItsCopy) {
   publish_retained(session, "1");
   expect_waiting_get();
