@@ -3,6 +3,7 @@
 import functools
 import itertools
 import re
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -49,7 +50,12 @@ class Publisher:
 
     def fill(self, key, **options):
         """Publishes until a message is rejected, and returns the number of confirmed ones."""
-        return next(count for count in range(2000) if not self.accepts(key, BODY, **options))
+        for count in range(2000):
+            if not self.accepts(key, BODY, **options):
+                return count
+            # A node checks the size of its WAL every 100 ms. At full speed, the WAL could outgrow the disk in between.
+            time.sleep(0.008)
+        raise AssertionError("nothing is rejected")
 
 
 def alarms(cluster, **options):
