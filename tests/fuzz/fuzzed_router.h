@@ -177,6 +177,9 @@ struct FuzzedRouter {
   /// Checks that no state remains once the sessions have closed.
   void finish() {
     router.close_sessions();
+    // A declare in flight may still create an exclusive queue. The next tick deletes that queue,
+    // which needs the node.
+    advance(std::chrono::seconds(1));
     node.send_replies(router);
     router.on_node_down("n1", "the end");
     advance(std::chrono::minutes(1));
