@@ -17,13 +17,6 @@
 
 namespace segue::node {
 
-/// A definitions file listed in the configuration.
-struct DefinitionsDocument {
-  std::string path;
-  ReadDefinitions read;
-  bool only_without_users = false;  // skip the document if the catalog already has users
-};
-
 /// Reads the files and validates them as far as possible without a cluster, so that invalid objects
 /// are found before any is created. Returns INVALID_CONFIG with the file and object names.
 /// The files are appended to `documents`, which are validated too.

@@ -8,7 +8,8 @@
 #include <set>
 #include <utility>
 
-#include "node/catalog/definitions_at_start.h"
+#include "common/catalog/catalog_state.h"
+#include "common/text/parse_integer.h"
 #include "storage/directory/checksummed_text.h"
 
 namespace segue::node {

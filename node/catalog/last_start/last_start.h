@@ -10,11 +10,17 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "common/definitions/definitions.h"
 #include "node/catalog/last_start/definition_parts.h"
 
 namespace segue::node {
 
-struct DefinitionsDocument;
+/// A definitions file listed in the configuration.
+struct DefinitionsDocument {
+  std::string path;
+  ReadDefinitions read;
+  bool only_without_users = false;  // skip the document if the catalog already has users
+};
 
 /// Knows which parts of the definitions files have changed since this node's last start. Its record
 /// lists a changed part without a version until finish(), so that a start that ends early leaves
