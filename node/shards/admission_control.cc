@@ -42,9 +42,12 @@ void AdmissionControl::check_memory() {
 }
 
 void AdmissionControl::check_disk(const storage::DiskStats& stats, TimePoint now) {
-  // The margins add hysteresis, so that the state does not flap at a limit.
+  unchecked_bytes_ = 0;
+  check_after_bytes_ = (stats.free_bytes - std::min(stats.free_bytes, free_disk_limit_)) / 32;
+  // The margins add hysteresis, so that the state does not flap at a limit. A brief pause for
+  // another reason must not raise the limit on free space, or it would turn into a full disk.
   const bool was_open = disk_reason_.empty();
-  const std::uint64_t min_free = free_disk_limit_ + (was_open ? 0 : free_disk_limit_ / 8);
+  const std::uint64_t min_free = free_disk_limit_ + (out_of_space_ ? free_disk_limit_ / 8 : 0);
   const std::uint64_t max_wal_bytes = wal_limit_ - (was_open ? 0 : wal_limit_ / 16);
   disk_shortage_ =
       free_disk_limit_ + free_disk_limit_ / 8 - std::min(stats.free_bytes, free_disk_limit_);

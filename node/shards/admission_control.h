@@ -62,9 +62,15 @@ class AdmissionControl {
 
   /// Blocks or unblocks publishes based on memory use. Cheap enough to call before every publish.
   void check_memory();
-  /// Blocks or unblocks publishes based on the state of the disk. Call on every tick, and on every
-  /// loop iteration while publishes are blocked.
+  /// Blocks or unblocks publishes based on the state of the disk. Call on every tick, and after
+  /// each loop iteration in which needs_disk_check() is true.
   void check_disk(const storage::DiskStats& stats, TimePoint now);
+  /// Records that a publish or a leader's entry of `bytes` was accepted.
+  void on_admitted(std::uint64_t bytes) { unchecked_bytes_ += bytes; }
+  /// Returns true if publishes are blocked, or if those accepted since the last check have taken a
+  /// noticeable part of the free space. A burst could otherwise fill a small disk between two
+  /// ticks.
+  bool needs_disk_check() const { return closed() || unchecked_bytes_ > check_after_bytes_; }
   /// Blocks publishes for at least a second, because writing `target` failed on a full disk.
   void no_space(const std::string& target, TimePoint now);
   /// Blocks publishes until the next check_disk(), because the WAL refused a record.
@@ -83,6 +89,8 @@ class AdmissionControl {
   std::string disk_reason_;
   std::string_view disk_advice_ = "free disk space";
   std::uint64_t disk_shortage_ = 0;
+  std::uint64_t unchecked_bytes_ = 0;  // accepted since the last check_disk()
+  std::uint64_t check_after_bytes_ = 0;
   bool out_of_space_ = false;
   TimePoint no_space_until_{};
   bool waiting_for_gc_ = false;

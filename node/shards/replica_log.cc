@@ -164,6 +164,7 @@ Status ReplicaLog::append(const SharedBytes& command, const SharedBytes& bodies)
   // Check now instead of at the next tick, because the leader keeps sending at full speed until
   // this node reports a shortage.
   context_.admission.check_memory();
+  context_.admission.on_admitted(command.size() + bodies.size());
   return {};
 }
 

@@ -540,6 +540,7 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
       full.add_refusals();
       return parts.output.confirm(peer, std::move(full));
     }
+    parts.gate.on_admitted(bodies.size() + publish.batch().size());
     shard->publisher.publish(peer, publish, std::move(bodies));
     // If the log had no space for this publish, refuse the peer's later ones to this shard too.
     if (!parts.gate.admits_transfers() && !is_urgent) refusing.insert(route);
@@ -729,8 +730,7 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   open.spiller.end_iteration();
   open.checkpointer.step();
   open.flusher.step();
-  if (parts_->gate.closed()) {
-    // Publishes are blocked, so recheck memory and disk space now instead of at the next tick.
+  if (parts_->gate.needs_disk_check()) {
     parts_->gate.check_memory();
     parts_->gate.check_disk(open.disk.stats(), now);
   }

@@ -3,7 +3,6 @@
 import functools
 import itertools
 import re
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -50,12 +49,7 @@ class Publisher:
 
     def fill(self, key, **options):
         """Publishes until a message is rejected, and returns the number of confirmed ones."""
-        for count in range(2000):
-            if not self.accepts(key, BODY, **options):
-                return count
-            # A node checks the size of its WAL every 100 ms. At full speed, the WAL could outgrow the disk in between.
-            time.sleep(0.008)
-        raise AssertionError("nothing is rejected")
+        return next(count for count in range(2000) if not self.accepts(key, BODY, **options))
 
 
 def alarms(cluster, **options):
@@ -185,7 +179,7 @@ def test_a_queue_continues_after_a_purge_a_deletion_or_a_shorter_retention(on_di
 
 
 def test_a_stopped_queue_can_be_moved_to_another_queue_of_its_node(on_disks):
-    cluster = on_disks(400)
+    cluster = on_disks(DISK_MIB)
     publisher = Publisher(cluster)
     for queue in "big", "parked":
         publisher.channel.declare(queue)
@@ -235,7 +229,8 @@ def test_the_short_disk_of_a_follower_stops_the_queue(on_disks):
     assert f"queue '{big}'" in wait_for_stop(cluster, "n3")
     assert "disk of node n3" in rejection(cluster, big).text
     assert [queue for queue in queues if not publisher.accepts(queue)] == [big]
-    assert list(alarms(cluster)) == [("queue_stopped", "n3")]
+    # A node may still be waiting for its last checkpoint, which is a brief disk alarm.
+    eventually(lambda: list(alarms(cluster)) == [("queue_stopped", "n3")])
     assert_no_disk_was_full(cluster)
 
     # A replica that no longer receives the queue's messages does not stop it.

@@ -406,6 +406,18 @@ TEST_F(Checkpoints, AGrownLogIsCheckpointedAndRecycled) {
   EXPECT_EQ(status(1).ready(), 60u);
 }
 
+TEST_F(Checkpoints, ABurstBetweenTwoTicksKeepsTheLogNearItsLimitOnASmallDisk) {
+  disk.free_bytes = options.free_disk_limit + 200'000;
+  tick();
+  for (int i = 0; i < 500; ++i) {
+    publish({std::string(1000, 'x')}, {1});
+    run_iteration();
+  }
+  const std::string reason = center->state().blocked_reason();
+  EXPECT_NE(reason.find("ahead of the last"), std::string::npos) << reason;
+  EXPECT_LT(disk.stats().wal_bytes, 4 * options.checkpoint_after_bytes());
+}
+
 TEST_F(Checkpoints, AQuietShardIsCheckpointedWhenTheLogHasGrownThroughOthers) {
   publish({"a"}, {2}, 7);
   run_iteration();
