@@ -30,7 +30,8 @@ def consume_despite_refusals(cluster, version, **login):
     service.send_publish("status", "third", qos=1, packet_id=3)
     eventually(lambda: [one for one in cluster.get("connections") if one["state"] == "blocked"])
     received = []
-    with pytest.raises(Closed):
+    # The client may notice the close while it reads, or while it acknowledges a message that it has already read.
+    with pytest.raises((Closed, ConnectionError)):
         while True:
             received.append(service.message())
     assert len(received) > 2 and not [packet for packet in service.pending if packet.type in (PUBACK, PUBREC)]
