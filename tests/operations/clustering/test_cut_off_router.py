@@ -305,7 +305,7 @@ def test_the_home_of_the_catalog_applies_its_definitions_however_late_it_leads(m
     cluster, [relay] = start_replicated(make_cluster, {"r2": ["n2"]}, definitions=[str(path)])
     path.write_text(json.dumps({"queues": [{"name": "added", "vhost": "/", "durable": True}]}))
     relay.passing.clear()
-    cluster.restart("n2")
+    cluster.restart("n2", wait=False)  # r2 cannot reach n2, so the cluster does not become ready
     cluster.wait_for_log("n2", "event=node_ready ")
     time.sleep(31)  # other nodes drop their definitions after 30 s
     relay.passing.set()
