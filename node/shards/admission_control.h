@@ -65,7 +65,8 @@ class AdmissionControl {
   /// Blocks or unblocks publishes based on the state of the disk. Call on every tick, and after
   /// each loop iteration in which needs_disk_check() is true.
   void check_disk(const storage::DiskStats& stats, TimePoint now);
-  /// Records that a publish or a leader's entry of `bytes` was accepted.
+  /// Counts `bytes` that will be written to the WAL, for needs_disk_check(). Call it for each
+  /// accepted publish, and for each log entry that this node receives as a follower.
   void on_admitted(std::uint64_t bytes) { unchecked_bytes_ += bytes; }
   /// Returns true if publishes are blocked, or if those accepted since the last check have taken a
   /// noticeable part of the free space. A burst could otherwise fill a small disk between two
@@ -89,7 +90,8 @@ class AdmissionControl {
   std::string disk_reason_;
   std::string_view disk_advice_ = "free disk space";
   std::uint64_t disk_shortage_ = 0;
-  std::uint64_t unchecked_bytes_ = 0;  // accepted since the last check_disk()
+  /// The bytes accepted since the last check_disk(), and the amount that calls for another check.
+  std::uint64_t unchecked_bytes_ = 0;
   std::uint64_t check_after_bytes_ = 0;
   bool out_of_space_ = false;
   TimePoint no_space_until_{};
