@@ -252,13 +252,14 @@ TEST_F(DamagedData, NodeOutOfDescriptorsNamesTheCauseAndLosesNothing) {
   // The limit is not 0, because it also caps the number of descriptors that poll() accepts.
   const rlimit exhausted{10, before.rlim_max};
   ASSERT_EQ(::prlimit(node, RLIMIT_NOFILE, &exhausted, nullptr), 0);
-  ASSERT_TRUE(connection_->publisher()
-                  .publish_confirmed(Message::to_queue("q", stored_body(kStored)))
-                  .get());
+  // Do not wait for the confirm yet. If the node has not opened its next WAL file, the publish
+  // waits until descriptors are available again.
+  ASSERT_TRUE(connection_->publisher().publish(Message::to_queue("q", stored_body(kStored))));
   ASSERT_TRUE(eventually([&] {
     return node_log().find("Too many open files; raise") != std::string::npos;
   })) << node_log();
   ASSERT_EQ(::prlimit(node, RLIMIT_NOFILE, &before, nullptr), 0);
+  ASSERT_TRUE(connection_->publisher().wait_for_confirms(kLong));
   EXPECT_EQ(consume(kStored + 1).size(), static_cast<std::size_t>(kStored + 1));
   stop_node();
 }
