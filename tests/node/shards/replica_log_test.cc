@@ -113,6 +113,17 @@ TEST_F(ReplicaLogTest, TheEntryThatFillsTheMemoryBlocksPublishes) {
   EXPECT_FALSE(admission_.admits_transfers());
 }
 
+TEST_F(ReplicaLogTest, EntriesThatTakeANoticeablePartOfTheDiskRequestADiskCheck) {
+  storage::DiskStats stats;
+  stats.free_bytes = 320'000;
+  admission_.check_disk(stats, TimePoint{});
+  ASSERT_TRUE(append({1, 1}, "a"));
+  EXPECT_FALSE(admission_.needs_disk_check());
+  ASSERT_TRUE(append({1, 2}, std::string(20'000, 'x')));
+  ASSERT_FALSE(admission_.closed());
+  EXPECT_TRUE(admission_.needs_disk_check());
+}
+
 TEST_F(ReplicaLogTest, RefusesToReplaceACommittedEntryOrToLeaveAGap) {
   ASSERT_TRUE(append({1, 1}, "a"));
   ASSERT_TRUE(append({1, 2}, "b", 1));

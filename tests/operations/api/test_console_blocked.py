@@ -1,4 +1,4 @@
-"""The console closes the blocked connections that its preview has shown."""
+"""The console closes the blocked connections that its preview has shown, and marks those whose client has left."""
 
 import pytest
 from pika import spec
@@ -40,6 +40,8 @@ def test_only_the_connections_in_the_preview_are_closed(make_cluster):
         await_waiting(8)
         console.submit()
         await_waiting(5)
+        channels[1].connection.disconnect()
+        console.find("tr", "client has left")
         assert console.problems() == []
     finally:
         driver.quit()
