@@ -90,8 +90,10 @@ class AdmissionControl {
   std::string disk_reason_;
   std::string_view disk_advice_ = "free disk space";
   std::uint64_t disk_shortage_ = 0;
-  /// The bytes accepted since the last check_disk(), and the amount that calls for another check.
+  /// The bytes passed to on_admitted() since the last check_disk().
   std::uint64_t unchecked_bytes_ = 0;
+  /// The disk is checked before the next tick if `unchecked_bytes_` exceeds this threshold.
+  /// check_disk() sets it to a small fraction of the free space above `free_disk_limit_`.
   std::uint64_t check_after_bytes_ = 0;
   bool out_of_space_ = false;
   TimePoint no_space_until_{};
