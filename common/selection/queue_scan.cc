@@ -11,7 +11,7 @@
 namespace segue {
 
 Result<Matches> QueueScan::next(std::uint64_t max_count) {
-  if (unread_.empty() && has_more_) SEGUE_RETURN_IF_ERROR(read_page());
+  if (unread_.empty() && cursor_.has_more()) SEGUE_RETURN_IF_ERROR(read_page());
   Matches matches = page_;
   const MessageFilter::KeyOf key = [this](const auto& header) -> std::optional<std::string> {
     const Result<std::optional<std::string>> found = key_of(header);
@@ -36,32 +36,14 @@ Status QueueScan::read_page() {
   v1::Request request;
   v1::Browse& browse = *request.mutable_browse();
   browse.set_queue(options_.queue);
-  browse.set_delayed(cursor_.is_in_delayed);
-  browse.set_partition(cursor_.partition);
-  browse.set_after(cursor_.after);
+  cursor_.select_page(browse);
   browse.set_max_bytes(options_.page_bytes);
   std::string bodies;
   SEGUE_ASSIGN_OR_RETURN(reply, session_.request(request, bodies));
   const v1::BrowseOk& page = reply.browse_ok();
   unmatchable_.corrupt += page.corrupt();
-  cursor_.partition = page.partition();
-  cursor_.after = page.through();
-
-  NumberRange wanted{0, UINT64_MAX};
-  if (page.has_batch() && page.has_following() && !options_.includes_new) {
-    const std::uint64_t through = page.through() & kBrowseSequenceMask;
-    wanted.last =
-        last_sequences_.try_emplace(page.lane(), through + page.following()).first->second;
-    if (const auto skipped = options_.skipped.find(page.lane());
-        skipped != options_.skipped.end()) {
-      wanted.first = skipped->second + 1;
-      cursor_.after += skipped->second - std::min(skipped->second, through);
-    }
-    if (through >= wanted.last) cursor_.after |= kBrowseSequenceMask;
-    cursor_.lane = page.lane();
-    cursor_.lane_end = wanted.last;
-  }
-  page_ = {cursor_, page.lane(), page.generation(), {}};
+  const auto [wanted, end] = cursor_.advance(page);
+  page_ = {end, page.lane(), page.generation(), {}};
   std::vector<StoredMessage> messages =
       messages_of(page.batch(), SharedBytes::from(std::move(bodies)));
   int index = 0;
@@ -77,10 +59,6 @@ Status QueueScan::read_page() {
     }
   }
   if (!unread_.empty()) page_.start.after = unread_.front().position - 1;
-  if (page.more()) return {};
-  // Scan the ready messages after the delayed ones, to also find those that have become due.
-  has_more_ = cursor_.is_in_delayed && !options_.only_delayed;
-  if (has_more_) cursor_ = {};
   return {};
 }
 

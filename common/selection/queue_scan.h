@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "common/selection/browse_cursor.h"
 #include "common/selection/message_filter.h"
 #include "common/selection/message_session.h"
 
@@ -19,16 +20,6 @@ struct FoundMessage {
   std::optional<v1::BrowseOk::State> state = {};  // unset in a stream, and for a delayed message
   std::uint32_t delivery_count = 0;
   std::int64_t due_ms = 0;  // 0 unless the message is delayed
-};
-
-/// The point at which a QueueScan continues.
-struct ScanCursor {
-  bool is_in_delayed = false;
-  std::uint64_t partition = 0;  // see v1::Browse
-  std::uint64_t after = 0;
-  /// The lane that was read last, or 0, and the sequence number at which the scan ends it.
-  std::uint64_t lane = 0;
-  std::uint64_t lane_end = 0;
 };
 
 /// The messages that a QueueScan could not compare with its filter.
@@ -66,20 +57,20 @@ class QueueScan {
 
   /// `session` must outlive the scan.
   QueueScan(MessageSession& session, Options options)
-      : session_(session), options_(std::move(options)), cursor_(options_.start) {
-    if (cursor_.lane != 0) last_sequences_[cursor_.lane] = cursor_.lane_end;
-  }
+      : session_(session),
+        options_(std::move(options)),
+        cursor_(options_.start, {options_.only_delayed, options_.includes_new, options_.skipped}) {}
 
-  bool has_more() const { return has_more_ || !unread_.empty(); }
+  bool has_more() const { return cursor_.has_more() || !unread_.empty(); }
   /// Returns up to `max_count` further matches, and never more than one v1::TakeMessages can take.
   /// Reads at most one page, and stops after the current message if the session must_pause(). The
   /// result may therefore be empty although has_more() is true.
   Result<Matches> next(std::uint64_t max_count);
 
   /// Returns the sequence number at which the scan has ended each lane.
-  const std::map<std::uint64_t, std::uint64_t>& ends() const { return last_sequences_; }
+  const std::map<std::uint64_t, std::uint64_t>& ends() const { return cursor_.ends(); }
   /// Returns a start from which another scan finds the matches that next() has not returned.
-  ScanCursor cursor() const { return unread_.empty() ? cursor_ : page_.start; }
+  ScanCursor cursor() const { return unread_.empty() ? cursor_.next() : page_.start; }
   /// Returns the number of messages that were compared with the filter.
   std::uint64_t scanned() const { return scanned_; }
   const Unmatchable& unmatchable() const { return unmatchable_; }
@@ -95,11 +86,9 @@ class QueueScan {
 
   MessageSession& session_;
   const Options options_;
-  ScanCursor cursor_;  // of the next page
-  bool has_more_ = true;
+  BrowseCursor cursor_;
   Matches page_;  // describes `unread_`, and has no messages itself
   std::deque<FoundMessage> unread_;
-  std::map<std::uint64_t, std::uint64_t> last_sequences_;  // by lane
   std::map<std::string, std::optional<KeySource>> key_sources_;
   Status key_error_;
   std::uint64_t scanned_ = 0;
