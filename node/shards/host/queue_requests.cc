@@ -192,7 +192,8 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
     return output_.queue_reply(peer, std::move(reply), {});
   }
   if (queue->settings.kind.is_stream() &&
-      (request.has_get() || request.has_purge() || request.has_take_messages())) {
+      (request.has_get() || request.has_purge() || request.has_take_messages() ||
+       request.has_retry_messages())) {
     *reply.mutable_error() = status_error(
         Code::kNotImplemented, queue->display_name(),
         fmt::format("queue {} is a stream, which {}", queue->display_name(),
@@ -218,6 +219,8 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       return cancel_delayed(peer, request, *queue);
     case v1::QueueRequest::kTakeMessages:
       return taker_.on_request(peer, request.request_id(), *queue, request.take_messages());
+    case v1::QueueRequest::kRetryMessages:
+      return taker_.on_request(peer, request.request_id(), *queue, request.retry_messages());
     case v1::QueueRequest::kChangePosition:
       return change_position(peer, request, *queue);
     case v1::QueueRequest::kStatus:
