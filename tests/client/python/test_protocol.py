@@ -7,7 +7,8 @@ import pytest
 import segue
 from scripted_router import HEADER, ScriptedRouter
 from segue._core.calls import Call
-from segue._core.consumers import GAP, Subscription
+from segue._core.consumers import Subscription
+from segue._core.messages import GAP
 from segue._core.requests import REPEATABLE_OPERATIONS, is_repeatable
 from segue._core.routers import Routers
 from segue.v1 import client_pb2 as pb

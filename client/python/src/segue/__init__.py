@@ -9,9 +9,10 @@ from ._core.rejections import Confirmation
 from ._delivery import Delivery
 from ._errors import Error, ErrorCode
 from ._options import ConnectionState, Options
-from ._values import DeclaredQueue, Properties, QueueStatus, Table
+from ._values import CancelledJobs, DeclaredQueue, Properties, QueueStatus, RevokeReason, Table
 
 __all__ = [
+    "CancelledJobs",
     "Confirmation",
     "Connection",
     "ConnectionState",
@@ -23,6 +24,7 @@ __all__ = [
     "Options",
     "Properties",
     "QueueStatus",
+    "RevokeReason",
     "Table",
     "aio",
     "connect",

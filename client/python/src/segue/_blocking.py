@@ -9,6 +9,7 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from . import aio
 from ._delivery import Delivery
 from ._driver import Driver
+from ._hosts import run_blocking
 from ._options import Options, with_arguments_of
 from ._workers import serve_with_threads
 
@@ -16,21 +17,12 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def _run(coroutine: Coroutine[Any, Any, T]) -> T:
-    try:
-        coroutine.send(None)
-    except StopIteration as stop:
-        result: T = stop.value
-        return result
-    raise AssertionError("a coroutine suspended although its driver does not use asyncio")
-
-
 def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[Any, P], T]:
     """Returns a method with the arguments and documentation of `method` that blocks instead of suspending."""
 
     @functools.wraps(method)
     def wrapper(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return _run(method(self._inner, *args, **kwargs))
+        return run_blocking(method(self._inner, *args, **kwargs))
 
     return wrapper
 
@@ -62,7 +54,7 @@ class Consumer:
         return self
 
     def __exit__(self, *_: object) -> None:
-        _run(self._inner.close())
+        run_blocking(self._inner.close())
 
 
 def _blocking_consumer(
@@ -70,7 +62,7 @@ def _blocking_consumer(
 ) -> Callable[Concatenate[Any, P], Consumer]:
     @functools.wraps(method)
     def wrapper(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Consumer:
-        return Consumer(_run(method(self._inner, *args, **kwargs)))
+        return Consumer(run_blocking(method(self._inner, *args, **kwargs)))
 
     return wrapper
 
@@ -89,6 +81,7 @@ class Connection:
     delete_queue = _blocking(aio.Connection.delete_queue)
     pause_queue = _blocking(aio.Connection.pause_queue)
     purge_queue = _blocking(aio.Connection.purge_queue)
+    cancel_job = _blocking(aio.Connection.cancel_job)
     queue_status = _blocking(aio.Connection.queue_status)
     declare_exchange = _blocking(aio.Connection.declare_exchange)
     delete_exchange = _blocking(aio.Connection.delete_exchange)
@@ -117,16 +110,20 @@ class Connection:
     ) -> None:
         """Calls `handler` for each message of a queue, on `concurrency` threads, until `stop` is set.
 
-        Acknowledges a message when the handler returns. If it raises, requeues the message with the exception's text,
-        after the queue's retry backoff or else 1 to 60 seconds. The handler may also settle the message itself. Never
-        runs two jobs of one message group at once, unless one has outlasted its consumer timeout.
+        Acknowledges a message once the handler has returned, and its publishes on this connection are confirmed. If it
+        raises, or has not seen the rejection of such a publish, requeues the message with the error's text, after the
+        queue's retry backoff or else 1 to 60 seconds. The handler may also settle the message itself. Never starts a
+        revoked delivery, acknowledges a revoked job, or runs two jobs of one message group at once.
+
+        Each job runs in a copy of the caller's context. A publish belongs to the job if it is made in the handler's
+        thread, or in that context or a copy of it, before the handler ends.
 
         A stop releases the prefetched messages and waits for the running jobs. So does KeyboardInterrupt or SystemExit,
         which is then raised again. Raises Error if the subscription or the connection fails.
         """
         if inspect.iscoroutinefunction(handler):
             raise TypeError("the handler is a coroutine function, which only segue.aio can run")
-        consumer = Consumer(_run(self._inner._subscribe_pool(queue, handler, concurrency, tag)))
+        consumer = run_blocking(self._inner._subscribe_pool(queue, handler, concurrency, tag))
         serve_with_threads(consumer, handler, concurrency, stop)
 
     @property
@@ -138,7 +135,7 @@ class Connection:
         return self
 
     def __exit__(self, *exception: object) -> None:
-        _run(self._inner.__aexit__(*exception))
+        run_blocking(self._inner.__aexit__(*exception))
 
 
 @with_arguments_of(Options)
@@ -147,4 +144,4 @@ def connect(options: Options) -> Connection:
 
     Raises DISCONNECTED if no router answers in time, or the routers' error, such as ACCESS_REFUSED, if all refuse.
     """
-    return Connection(_run(aio.Connection._open(Driver(options, uses_asyncio=False))))
+    return Connection(run_blocking(aio.Connection._open(Driver(options, uses_asyncio=False))))

@@ -1,23 +1,18 @@
 """A received message and its settlement."""
 
-from traceback import format_exception_only
+import asyncio
+import math
 
-from ._core.consumers import Message, Subscription
+from ._core.consumers import Subscription
+from ._core.messages import Message
 from ._driver import Driver
 from ._errors import Error, ErrorCode
-from ._values import Properties, decode_properties
+from ._hosts import run_blocking
+from ._values import Properties, RevokeReason, decode_properties, encode_reason
 from .v1 import types_pb2
 
 _MAX_DELAY = 3650 * 24 * 3600
-_MAX_REASON_BYTES = 500
 _RETURNS = (types_pb2.OUTCOME_REQUEUE, types_pb2.OUTCOME_RELEASE)
-
-
-def _encode_reason(reason: object) -> bytes:
-    """Returns the start of a reason in UTF-8. An exception is described by its type and its text."""
-    if isinstance(reason, BaseException):
-        reason = "".join(format_exception_only(type(reason), reason)).strip()
-    return str(reason).encode(errors="replace")[:_MAX_REASON_BYTES].decode(errors="ignore").encode()
 
 
 class Delivery:
@@ -65,6 +60,31 @@ class Delivery:
         """True once the connection is lost or closed. Settling then has no effect, and the message is requeued."""
         return self._message.session.ended or self._driver.is_inherited
 
+    @property
+    def revoked(self) -> bool:
+        """True once the delivery has been taken away, so that its job can stop. It must still be settled."""
+        return self.revoke_reason is not None
+
+    @property
+    def revoke_reason(self) -> RevokeReason | None:
+        """The first reason for which the delivery was revoked, or None. Always None with `no_ack`."""
+        if not self._message.tag:
+            return None
+        return self._message.revoke_reason or (RevokeReason.SESSION_ENDED if self.session_ended else None)
+
+    def wait_revoked(self, timeout: float = math.inf) -> bool:
+        """Blocks until the delivery is revoked, or for `timeout` seconds. Returns `revoked`."""
+        if self._driver.uses_asyncio and asyncio._get_running_loop():
+            raise Error(ErrorCode.NOT_ALLOWED, "wait_revoked() would block the event loop; await wait_revoked_async()")
+        return run_blocking(self._wait_revoked(timeout, in_task=False))
+
+    async def wait_revoked_async(self, timeout: float = math.inf) -> bool:
+        """Does the same as wait_revoked() in an asyncio task."""
+        return await self._wait_revoked(timeout, in_task=True)
+
+    async def _wait_revoked(self, timeout: float, in_task: bool) -> bool:
+        return bool(await self._driver.wait(self._driver.core.revoked, lambda: self.revoked, timeout, in_task))
+
     def ack(self) -> None:
         """Removes the message from its queue. See also Connection.ack_confirmed()."""
         self._settle(types_pb2.OUTCOME_ACK)
@@ -94,7 +114,7 @@ class Delivery:
         self._check_unsettled()
         message, subscription, consumers = self._message, self._subscription, self._driver.core.consumers
         if message.tag and not message.session.ended:
-            self._driver.post(consumers.settle, message, outcome, delay_ms, _encode_reason(reason) if reason else b"")
+            self._driver.post(consumers.settle, message, outcome, delay_ms, encode_reason(reason) if reason else b"")
             if subscription and subscription.rewinds and outcome in _RETURNS:
                 try:
                     subscription.requeued.add(message.tag)

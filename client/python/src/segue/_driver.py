@@ -11,13 +11,14 @@ import typing
 import weakref
 from collections import deque
 from collections.abc import Callable, Container
+from contextvars import ContextVar
 from functools import partial
 from threading import get_ident
 
 import zmq
 
 from ._core.protocol import Protocol, log
-from ._core.rejections import Publisher, Wait
+from ._core.rejections import JobPublisher, Publisher, Wait
 from ._core.session import Session
 from ._core.signal import Signal
 from ._errors import Error, ErrorCode
@@ -91,6 +92,10 @@ class Driver:
         self.stopped = False
         #: From this time on, a call that need not wait calls pause().
         self.pause_at = math.inf if self._waiter is ThreadWaiter else 0.0
+        #: The job of this connection's serve() to which a context belongs.
+        self.context_job: ContextVar[JobPublisher | None] = ContextVar("segue_job", default=None)
+        #: False until serve() is called, so that other programs do not look for a job in each publish.
+        self.has_served = False
         self._pid = _update_pid()
         self._on_stop = Signal()
         self._keys = Keys(options)
@@ -133,7 +138,18 @@ class Driver:
             text = "this call would wait, which a callback or log handler must not; make it from another thread"
             raise Error(ErrorCode.NOT_ALLOWED, text)
 
+    def set_thread_job(self, job: JobPublisher | None) -> None:
+        self._local.job = job
+
     def caller(self) -> Publisher:
+        """Returns the record of the running job to which the calling thread or context belongs, or else its own."""
+        if self.has_served:
+            job: JobPublisher | None = getattr(self._local, "job", None) or self.context_job.get()
+            if job and job.is_running:
+                return job
+        return self._own_record()
+
+    def _own_record(self) -> Publisher:
         """Returns the record of the calling task, or else of the calling greenlet or thread."""
         # In Python 3.11, finding the running loop takes a system call, so the last task is tried first.
         if last := self._last_task:
@@ -164,25 +180,29 @@ class Driver:
 
     async def pause(self) -> None:
         """Lets other tasks or greenlets run."""
-        caller = self.caller()
+        caller = self._own_record()
         # A new task has only just got its turn. Tasks that publish one message each thus keep their order.
         if caller.has_run and not self._host.in_scheduler():
             await self._waiter.pause()
         caller.has_run = True
         self.pause_at = time.monotonic() + _TIME_SLICE
 
-    async def wait(self, signal: Signal, attempt: Callable[[], T | None], timeout: float | None) -> T | None:
+    async def wait(
+        self, signal: Signal, attempt: Callable[[], T | None], timeout: float | None, in_task: bool | None = None
+    ) -> T | None:
         """Calls `attempt` whenever `signal` fires, and returns its first result that is true.
 
         Returns None after `timeout` seconds, by default Options.timeout. Raises Error if the connection ends.
+        `in_task` chooses between suspending and blocking, which by default follows the kind of the connection.
         """
+        make_waiter = self._waiter if in_task is None else TaskWaiter if in_task else self._host.waiter
         now = time.monotonic()
         deadline = now + (self.options.timeout if timeout is None else timeout)
-        if now >= self.pause_at:
+        if now >= self.pause_at and make_waiter is self._waiter:
             await self.pause()
         while True:
             self.check_process()
-            waiter = self._waiter()
+            waiter = make_waiter()
             wake = waiter.wake
             try:
                 signal.add(wake)

@@ -3,8 +3,10 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from datetime import UTC, datetime, timedelta
+from enum import StrEnum
 from functools import lru_cache
 from operator import attrgetter
+from traceback import format_exception_only
 from typing import Any
 
 from .v1 import types_pb2
@@ -15,6 +17,7 @@ Table = Mapping[str, Any]
 # A router ends the session if a header is nested more than about 20 tables deep.
 _YEAR_2000_MS = 946_684_800_000
 _MAX_NESTING = 16
+_MAX_REASON_BYTES = 500
 _EPOCH = datetime.fromtimestamp(0, UTC)
 _MILLISECOND = timedelta(milliseconds=1)
 _SCALARS = {bool: "bool_value", int: "int_value", float: "double_value", str: "string_value", bytes: "bytes_value"}
@@ -70,6 +73,40 @@ class QueueStatus:
     unacked: int
     delayed: int
     consumers: int
+
+
+@dataclass(frozen=True)
+class CancelledJobs:
+    """The numbers of messages that cancel_job() has cancelled, by their state. False if all are 0."""
+
+    delayed: int = 0
+    ready: int = 0
+    in_backoff: int = 0
+    running: int = 0
+
+    def __bool__(self) -> bool:
+        return bool(self.delayed or self.ready or self.in_backoff or self.running)
+
+
+class RevokeReason(StrEnum):
+    """Why a delivery no longer belongs to its consumer."""
+
+    #: The consumer timeout has requeued the message.
+    TIMED_OUT = "timed_out"
+    #: A client or an operator has cancelled the job. It is never redelivered.
+    CANCELLED = "cancelled"
+    QUEUE_DELETED = "queue_deleted"
+    #: The message has returned to its queue, because a node has failed or has ended the consumer.
+    REQUEUED = "requeued"
+    #: The connection was lost or closed.
+    SESSION_ENDED = "session_ended"
+
+
+def encode_reason(reason: object) -> bytes:
+    """Returns the start of a failure reason in UTF-8. An exception is described by its type and its text."""
+    if isinstance(reason, BaseException):
+        reason = "".join(format_exception_only(type(reason), reason)).strip()
+    return str(reason).encode(errors="replace")[:_MAX_REASON_BYTES].decode(errors="ignore").encode()
 
 
 def encode_table(table: Table | None, depth: int = 0) -> dict[str, types_pb2.FieldValue]:

@@ -11,7 +11,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Seque
 from typing import Any, Self
 
 from ._core.calls import REPLY_QUEUE, Call
-from ._core.consumers import GAP, Message, Subscription, unpack
+from ._core.consumers import Subscription
+from ._core.messages import GAP, Message, unpack
+from ._core.pool import Pool
 from ._core.protocol import log
 from ._core.rejections import Confirmation, Publisher, Wait
 from ._core.requests import Request
@@ -21,7 +23,16 @@ from ._driver import Driver
 from ._errors import Error, ErrorCode
 from ._hosts import Flag
 from ._options import Options, with_arguments_of
-from ._values import DeclaredQueue, Properties, QueueStatus, Table, encode_header, encode_reply_id, encode_table
+from ._values import (
+    CancelledJobs,
+    DeclaredQueue,
+    Properties,
+    QueueStatus,
+    Table,
+    encode_header,
+    encode_reply_id,
+    encode_table,
+)
 from ._workers import serve_with_tasks
 from .v1 import client_pb2 as pb
 
@@ -180,6 +191,27 @@ class Connection:
         """Removes a queue's ready messages, and returns their number."""
         return (await self._request(pb.Request(queue_purge=pb.QueuePurge(name=name)))).queue_purge_ok.messages
 
+    async def cancel_job(self, queue: str, message_id: str | bytes) -> CancelledJobs:
+        """Durably cancels all messages of a queue that have this id, and returns their numbers by state.
+
+        A running job is revoked, and is not redelivered. The call scans the queue, and Options.timeout applies to each
+        step. After an Error, some matches may be cancelled already; call it again for the rest.
+        """
+        if not message_id:
+            raise ValueError("message_id is empty; specify the id with which the job was published")
+        cancel, total = pb.CancelJob(queue=queue, message_id=_to_bytes(message_id)), CancelledJobs()
+        while True:
+            page = (await self._request(pb.Request(cancel_job=cancel))).cancel_job_ok
+            total = CancelledJobs(
+                total.delayed + page.delayed,
+                total.ready + page.ready,
+                total.in_backoff + page.in_backoff,
+                total.running + page.running,
+            )
+            if not page.cursor:
+                return total
+            cancel.cursor = page.cursor
+
     async def pause_queue(self, name: str, paused: bool = True) -> None:
         """Stops or restarts a queue's deliveries. Publishing continues."""
         await self._request(pb.Request(queue_declare=pb.QueueDeclare(name=name, paused=paused)))
@@ -302,8 +334,8 @@ class Connection:
         """Waits until every message published so far, by any thread or task, is confirmed or rejected.
 
         Raises the first rejection of the caller's own messages that has not been raised to it yet. Otherwise raises a
-        rejection that nobody has seen, unless its publisher is waiting too. After TIMEOUT, the client keeps trying to
-        send the messages.
+        rejection that nobody has seen, unless its publisher is waiting too. A job of serve() counts as one caller, and
+        never gets the rejection of another job. After TIMEOUT, the client keeps trying to send the messages.
         """
         return self._wait_for_confirms(self._driver.caller(), timeout)
 
@@ -374,32 +406,38 @@ class Connection:
         return await self._subscribe(Consumer(self, Subscription(consume)))
 
     async def serve(
-        self, queue: str, handler: Callable[[Delivery], Awaitable[object]], *, concurrency: int = 1, tag: str = ""
+        self,
+        queue: str,
+        handler: Callable[[Delivery], Awaitable[object]],
+        *,
+        concurrency: int = 1,
+        tag: str = "",
+        cancel_revoked: bool = False,
     ) -> None:
         """Awaits `handler` for each message of a queue, in up to `concurrency` tasks, until this call is cancelled.
 
-        Acknowledges a message when the handler returns. If it raises, requeues the message with the exception's text,
-        after the queue's retry backoff or else 1 to 60 seconds. The handler may also settle the message itself. Never
-        runs two jobs of one message group at once, unless one has outlasted its consumer timeout.
+        Acknowledges a message once the handler has returned, and its publishes on this connection are confirmed. If it
+        raises, or has not seen the rejection of such a publish, requeues the message with the error's text, after the
+        queue's retry backoff or else 1 to 60 seconds. The handler may also settle the message itself. Never starts a
+        revoked delivery, acknowledges a revoked job, or runs two jobs of one message group at once.
+
+        Each job has a task of its own, with a copy of the caller's context. A publish belongs to the job if it is made
+        in that context or a copy of it, before the handler ends. Cancelling the task fails only that job. With
+        `cancel_revoked`, the task is cancelled when its delivery is revoked.
 
         A cancellation releases the prefetched messages and waits for the running jobs. A second one cancels those too.
         Raises Error if the subscription or the connection fails.
         """
-        await serve_with_tasks(await self._subscribe_pool(queue, handler, concurrency, tag), handler, concurrency)
+        consumer = await self._subscribe_pool(queue, handler, concurrency, tag)
+        await serve_with_tasks(consumer, handler, concurrency, cancel_revoked)
 
     async def _subscribe_pool(self, queue: str, handler: object, concurrency: int, tag: str) -> "Consumer":
         if not callable(handler) or inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
             raise TypeError("the handler must be a function that does its work when it is called, and does not yield")
         if concurrency < 1:
             raise ValueError(f"concurrency is {concurrency}; it must be 1 or more")
-        consume = pb.Consume(
-            queue=queue,
-            tag=tag,
-            is_worker_pool=True,
-            prefetch_count=concurrency,
-            prefetch_is_default=concurrency <= MAX_WINDOW,
-        )
-        return await self._subscribe(Consumer(self, Subscription(consume)))
+        consume = pb.Consume(queue=queue, tag=tag, is_worker_pool=True, prefetch_is_default=concurrency <= MAX_WINDOW)
+        return await self._subscribe(Consumer(self, Subscription(consume, pool=Pool(concurrency))))
 
     async def consume_exchange(
         self,

@@ -3,7 +3,8 @@ from dataclasses import dataclass, field
 
 from .._errors import Error, ErrorCode
 from ..v1 import client_pb2 as pb
-from .consumers import Consumers, Message, Subscription
+from .consumers import Consumers, Subscription
+from .messages import Message
 from .publishes import Publishes
 from .rejections import Confirmation
 from .signal import Signal

@@ -10,6 +10,8 @@ from typing import Any
 from .._errors import Error, ErrorCode
 from ..v1 import client_pb2 as pb
 from ..v1 import types_pb2
+from .messages import GAP, Message, forget, revoke, unpack
+from .pool import Pool
 from .publishes import MESSAGE_COST
 from .requests import Request, Requests
 from .session import Session
@@ -21,49 +23,11 @@ _BUFFER_BYTES = 4 << 20
 _RETRY_BACKOFF = 0.2
 # Longer, because each attempt declares and deletes a queue.
 _EXCHANGE_RETRY_BACKOFF = 1.0
+# How long the broker holds back a message whose key a pool is still running.
+_BUSY_KEY_DELAY_MS = 500
 # Keeps a Settle frame below the smallest frame limit, 64 KiB, although each range may have a reason.
 _MAX_RANGES_PER_FRAME = 100
 _TRANSIENT = {ErrorCode.SHARD_UNAVAILABLE, ErrorCode.CATALOG_UNAVAILABLE, ErrorCode.TIMEOUT, ErrorCode.SHARD_BLOCKED}
-
-
-@dataclass(slots=True)
-class Message:
-    """A delivered message. `tag` is 0 if the message needs no settlement."""
-
-    session: Session
-    consumer: int
-    tag: int
-    header: types_pb2.MessageHeader
-    body: bytes
-    redelivered: bool
-    delivery_count: int
-    offset: int | None
-    #: The cost of all messages that its subscription has buffered before it.
-    position: int = 0
-    settled: bool = False
-
-
-#: The header of a placeholder that marks where a subscriber to an exchange may have missed messages.
-GAP = types_pb2.MessageHeader()
-
-
-def unpack(session: Session, consumer: int, tag: int, batch: types_pb2.DeliveryBatch, bodies: bytes) -> list[Message]:
-    """Splits a batch whose tags start at `tag`, or are all 0. Raises Error if the batch is malformed."""
-    headers, sizes = list(batch.messages.headers), list(batch.messages.sizes)
-    indexes = list(batch.messages.header_index) or [0] * len(sizes)
-    flags = list(batch.redelivered) or [False] * len(sizes)
-    counts = list(batch.delivery_count) or [0] * len(sizes)
-    offsets: list[int | None] = [*batch.offsets] or [None] * len(sizes)
-    consistent = 0 < len(sizes) == len(indexes) == len(flags) == len(counts) == len(offsets)
-    if not consistent or sum(sizes) != len(bodies) or max(indexes) >= len(headers):
-        raise Error(ErrorCode.FRAME_ERROR, "the router sent a malformed batch")
-    if tag:
-        session.unsettled[consumer] += len(sizes)
-    starts = [0, *itertools.accumulate(sizes)]
-    return [
-        Message(session, consumer, tag and tag + i, headers[at], bodies[starts[i] : starts[i + 1]], flag, count, offset)
-        for i, (at, flag, count, offset) in enumerate(zip(indexes, flags, counts, offsets))
-    ]
 
 
 @dataclass(eq=False)
@@ -73,6 +37,8 @@ class Subscription:
     consume: pb.Consume
     #: The default prefetch, or None if the application has chosen one, or the router has removed the limit.
     window: Window | None = None
+    #: Set for serve().
+    pool: Pool | None = None
     #: For a subscriber to an exchange: the queue that each session declares, and its bindings.
     declare: pb.QueueDeclare | None = None
     bindings: list[pb.Bind] = field(default_factory=list)
@@ -129,6 +95,11 @@ class Subscription:
         """True if a requeue must release the buffered messages, which would otherwise overtake it in its group."""
         # Without a window, the queue may have a tight limit, which would drop the released messages.
         return self.keeps_order and bool(self.window) and not self.consume.is_worker_pool
+
+    @property
+    def lacks_workers(self) -> bool:
+        """True if all workers run jobs that the broker no longer counts. No prefetch limit is then low enough."""
+        return self.pool is not None and self.pool.orphans >= self.pool.concurrency
 
     @property
     def held(self) -> int:
@@ -196,7 +167,7 @@ class Consumers:
         # The subscriptions whose windows have a running period, or a size that the router does not know.
         self._adapting: set[Subscription] = set()
         self._received: dict[int, int] = {}
-        # For each consumer, ranges as [first tag, last tag, outcome, delay in milliseconds, unseen, reason].
+        # For each consumer, ranges as [first tag, last tag, outcome, delay in milliseconds, unseen, reason, revoked].
         self._settled: dict[int, list[list[Any]]] = {}
         self._has_settled = False
 
@@ -255,13 +226,44 @@ class Consumers:
         subscription.requeued.discard(message.tag)
         subscription.notify()
 
+    def decline(self, subscription: Subscription, message: Message) -> None:
+        """Releases a message that a pool does not start."""
+        is_key_busy = subscription.pool and not message.revoked and subscription.pool.is_key_busy(message)
+        self.settle(message, types_pb2.OUTCOME_RELEASE, _BUSY_KEY_DELAY_MS if is_key_busy else 0, unseen=True)
+
+    def fit_to_workers(self, subscription: Subscription) -> None:
+        """Keeps the broker from sending messages for the workers whose jobs it no longer counts."""
+        pool = subscription.pool
+        if not pool or not subscription.active or subscription.closing:
+            return
+        before, pool.orphans = pool.orphans, pool.count_orphans()
+        # A window needs no such correction, because it grows only for a worker that waits.
+        if has_fixed_limit := not subscription.consume.prefetch_is_default:
+            subscription.consume.prefetch_count = max(pool.concurrency - pool.orphans, 1)
+        if pool.orphans > before and (has_fixed_limit or subscription.lacks_workers):
+            self._empty_buffer(subscription)
+        elif subscription.deferred is not None:
+            self._resume_unless_paused(subscription)
+        elif pool.orphans < before and has_fixed_limit:
+            self._send_limits(subscription, lambda _: None)
+
     def has_jobs(self, session: Session) -> bool:
         """Returns True while the application holds a delivery that it has not settled."""
         buffered = (len(one.deferred or one.buffer) for one in self._subscribed.values() if not one.consume.no_ack)
         return session.unsettled.total() > sum(buffered)
 
+    def _startable(self, subscription: Subscription, pool: Pool, messages: list[Message]) -> list[Message]:
+        """Releases the messages that a pool must not start, and returns the others."""
+        startable = []
+        for message in messages:
+            if message.revoked or pool.is_key_busy(message):
+                self.decline(subscription, message)
+            else:
+                startable.append(message)
+        return startable
+
     def _empty_buffer(self, subscription: Subscription) -> None:
-        """Pauses a subscription and releases its buffered messages. It then resumes, unless it is leaving."""
+        """Pauses a subscription and releases its buffered messages. It resumes once no reason for a pause is left."""
         number = subscription.number
 
         def on_done(request: Request) -> None:
@@ -282,7 +284,8 @@ class Consumers:
         self._send_limits(subscription, on_done)
 
     def _resume_unless_paused(self, subscription: Subscription) -> None:
-        if subscription.deferred is not None and not (subscription.is_leaving or subscription.unanswered_pauses):
+        is_paused = subscription.is_leaving or subscription.unanswered_pauses or subscription.lacks_workers
+        if subscription.deferred is not None and not is_paused:
             deferred, subscription.deferred = subscription.deferred, None
             subscription.put(deferred)
             self._send_limits(subscription, lambda _: None)
@@ -323,10 +326,11 @@ class Consumers:
             self._count(message, unseen)
         self._has_settled = True
         ranges = self._settled.setdefault(message.consumer, [])
-        if ranges and ranges[-1][1:] == [message.tag - 1, outcome, delay_ms, unseen, reason]:
+        revoked = message.revoke_reason is not None
+        if ranges and ranges[-1][1:] == [message.tag - 1, outcome, delay_ms, unseen, reason, revoked]:
             ranges[-1][1] = message.tag
         else:
-            ranges.append([message.tag, message.tag, outcome, delay_ms, unseen, reason])
+            ranges.append([message.tag, message.tag, outcome, delay_ms, unseen, reason, revoked])
 
     def release_unseen(self, messages: list[Message]) -> None:
         for message in messages:
@@ -338,7 +342,8 @@ class Consumers:
             return self._requests.finish(request, Error(ErrorCode.DISCONNECTED, text))
         if message.tag and not message.settled:
             self._count(message, False)
-        ack = [message.tag, message.tag, types_pb2.OUTCOME_ACK, 0, False, b""]
+        # Never marked as revoked, so that the broker reports it if the acknowledgement has no effect.
+        ack = [message.tag, message.tag, types_pb2.OUTCOME_ACK, 0, False, b"", False]
         request.frame = _settle_frame(message.consumer, [ack])
         self._requests.submit(request)
 
@@ -400,11 +405,28 @@ class Consumers:
                 self._add_unsettled(subscription, subscription.window, range(first_tag, first_tag + len(messages)))
             subscription.keeps_order = deliver.batch.client_keeps_order
             subscription.unreported_tag = deliver.first_tag + len(messages) - 1
+            if subscription.pool and deliver.batch.keys:
+                messages = self._startable(subscription, subscription.pool, messages)
             if subscription.deferred is not None and first_tag:
                 subscription.deferred += messages
             else:
                 subscription.put(messages)
             self.report_received(subscription)
+
+    def on_revoked(self, session: Session, frame: pb.Revoked) -> None:
+        revoked = revoke(session, frame)
+        subscription = self._subscribed.get(frame.consumer)
+        if not (revoked and subscription and subscription.pool):
+            return
+        if window := subscription.window:
+            for message in revoked:
+                if not message.is_counted and message.tag in subscription.unsettled:
+                    self._take_back(subscription, window, message.tag)
+        if subscription.deferred is None:
+            subscription.put(self._startable(subscription, subscription.pool, subscription.withdraw()))
+        else:
+            subscription.deferred = self._startable(subscription, subscription.pool, subscription.deferred)
+        self.fit_to_workers(subscription)
 
     def on_cancelled(self, session: Session, cancelled: pb.ConsumerCancelled) -> None:
         del session.unsettled[cancelled.consumer]  # the application may never take its buffered messages
@@ -416,6 +438,7 @@ class Consumers:
 
     def _count(self, message: Message, unseen: bool) -> None:
         message.settled = True
+        forget(message)
         unsettled = message.session.unsettled
         unsettled[message.consumer] -= 1
         if unsettled[message.consumer] <= 0:
@@ -433,6 +456,8 @@ class Consumers:
         self._subscribed[subscription.number] = subscription
         subscription.unsettled.clear()
         subscription.is_leaving, subscription.unanswered_pauses = False, 0
+        if pool := subscription.pool:
+            pool.orphans, subscription.consume.prefetch_count = 0, pool.concurrency
         if subscription.consume.prefetch_is_default:
             subscription.window, subscription.qos_at = Window(), 0
             subscription.limit = subscription.admitted = subscription.consume.prefetch_count = subscription.window.size
@@ -482,6 +507,7 @@ class Consumers:
             subscription.next_offset = accepted.offset
         if subscription.closing:
             self._send_cancel(subscription)
+        self.fit_to_workers(subscription)
         subscription.notify()
 
     def _is_temporary(self, subscription: Subscription, error: Error) -> bool:
@@ -510,7 +536,7 @@ class Consumers:
             subscription.ended = True
             subscription.notify()
 
-        if not error:
+        if not error or subscription.pool:
             self.release_unseen(subscription.withdraw())
         self._detach(subscription, finish)
 
@@ -537,9 +563,12 @@ class Consumers:
         # The broker exceeds the limit only if it has taken deliveries back, as the consumer timeout does. Those would
         # otherwise count as held, and enlarge the window, for the rest of the session.
         while len(subscription.unsettled) > subscription.admitted:
-            subscription.unsettled.popitem(last=False)
-            window.size = max(window.size - 1, 1)
-            self._adapting.add(subscription)
+            self._take_back(subscription, window, next(iter(subscription.unsettled)))
+
+    def _take_back(self, subscription: Subscription, window: Window, tag: int) -> None:
+        del subscription.unsettled[tag]
+        window.size = max(window.size - 1, 1)
+        self._adapting.add(subscription)
 
     def _adapt(self, subscription: Subscription) -> float:
         """Sends the window's size if it has changed. Returns the time of the next call."""
@@ -580,7 +609,9 @@ class Consumers:
 
 def _settle_frame(consumer: int, ranges: list[list[Any]]) -> pb.ClientFrame:
     frame = pb.ClientFrame(settle=pb.Settle(consumer=consumer))
-    for first, last, outcome, delay_ms, unseen, reason in ranges:
+    for first, last, outcome, delay_ms, unseen, reason, revoked in ranges:
         tags = {"first": first, "last": last}
-        frame.settle.settled.add(tags=tags, outcome=outcome, delay_ms=delay_ms, unseen=unseen, reason=reason)
+        frame.settle.settled.add(
+            tags=tags, outcome=outcome, delay_ms=delay_ms, unseen=unseen, reason=reason, was_revoked=revoked
+        )
     return frame

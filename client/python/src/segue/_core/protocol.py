@@ -11,6 +11,7 @@ from .._options import ConnectionState, Options
 from ..v1 import client_pb2 as pb
 from .calls import Calls
 from .consumers import Consumers
+from .jobs import Jobs
 from .publishes import Publishes
 from .requests import Requests
 from .routers import Routers
@@ -42,9 +43,13 @@ class Protocol:
         self.publishes = Publishes(options)
         self.consumers = Consumers(self.requests)
         self.calls = Calls(self.consumers, self.publishes)
+        warn = partial(self._emit, log.warning, "a job with the routing key %r has failed: %s")
+        self.jobs = Jobs(self.consumers, self.publishes.rejections, warn)
         self.session: Session | None = None
         #: Fires when a session opens.
         self.opened = Signal()
+        #: Fires when deliveries are revoked, also by the end of their session.
+        self.revoked = Signal()
         #: Set once the connection has ended for good.
         self.error: Error | None = None
         #: Calls of the logger and of the application's callbacks, which the owner takes and runs.
@@ -79,7 +84,7 @@ class Protocol:
         self.error = error
         self._emit(self._options.on_state, ConnectionState.CLOSED, None if error.code == ErrorCode.CLOSED else error)
         if session := self.open_session:
-            session.ended = True
+            self._end(session)
             self.consumers.send(session)
             session.send(pb.ClientFrame(close=pb.Close()))
 
@@ -157,7 +162,8 @@ class Protocol:
         session, self.session = self.session, None
         if not session:
             return
-        session.ended, self.consumers.now = True, now
+        self.consumers.now = now
+        self._end(session)
         if session.departure:
             self.routers.moved()
         else:
@@ -186,6 +192,15 @@ class Protocol:
             self.close(reason)
         elif not self.error:
             self._emit(self._options.on_state, ConnectionState.CONNECTING, reason)
+
+    def _end(self, session: Session) -> None:
+        session.ended = True
+        session.revocable.clear()
+        self._after_revocation()
+
+    def _after_revocation(self) -> None:
+        self.jobs.release_revoked()
+        self.revoked.fire()
 
     def _gives_up(self, reason: Error, now: float) -> bool:
         """Returns True if a failed connection attempt ends the connection."""
@@ -240,6 +255,9 @@ class Protocol:
             case "deliver":
                 self.consumers.on_deliver(session, frame.deliver, bodies)
                 self.calls.dispatch()
+            case "revoked":
+                self.consumers.on_revoked(session, frame.revoked)
+                self._after_revocation()
             case "reconnect":
                 session.departure = (frame.reconnect, self.consumers.now + frame.reconnect.timeout_ms / 1000)
                 self.consumers.pause(frame.reconnect.consumers)

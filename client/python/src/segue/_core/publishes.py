@@ -6,7 +6,7 @@ from .._errors import Error, ErrorCode
 from .._options import Options
 from ..v1 import client_pb2 as pb
 from ..v1 import types_pb2
-from .rejections import Confirmation, Publisher, Rejections
+from .rejections import Confirmation, JobPublisher, Publisher, Rejections
 from .session import FRAME_OVERHEAD_BYTES, Session
 from .signal import Signal
 
@@ -59,6 +59,7 @@ class Publishes:
         """
         message = Confirmation(header, body, publisher)
         size, added, new = len(header) + len(body), self._added, iter((message,))
+        job = publisher if isinstance(publisher, JobPublisher) else None
         # This block calls nothing and allocates no container or iterator, so no signal handler or finalizer runs in it.
         with self._lock:
             last = added[-1]
@@ -66,6 +67,8 @@ class Publishes:
                 return None
             message.seq = last.seq + 1
             message._total = last._total + size
+            if job is not None:
+                job.added += 1
             added += new
         return message
 
@@ -205,6 +208,10 @@ class Publishes:
         message.done = True
         if message._changed:
             message._changed.fire()
+        if isinstance(job := message._publisher, JobPublisher):
+            job.settled += 1
+            if job.on_settled and job.settled == job.added:
+                job.on_settled()
         return size + MESSAGE_COST
 
     def _notify(self) -> None:

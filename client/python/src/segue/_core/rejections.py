@@ -1,6 +1,7 @@
 """Decides which wait reports a rejected message."""
 
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from .._errors import Error
@@ -19,6 +20,25 @@ class Publisher:
         self.rejected: Tally | None = None
         #: See Driver.pause().
         self.has_run = False
+
+
+class JobPublisher(Publisher):
+    """The record of a job of serve(), which all threads and tasks in the job's context share."""
+
+    __slots__ = ("is_running", "owns_rejections", "added", "settled", "on_settled")
+
+    def __init__(self) -> None:
+        super().__init__()
+        #: False once the handler has ended. Later publishes do not belong to the job.
+        self.is_running = True
+        #: True unless Rejections.hand_over() was called. Nobody else is told about the rejections meanwhile.
+        self.owns_rejections = True
+        #: The number of the job's publishes.
+        self.added = 0
+        #: How many of them are confirmed or rejected.
+        self.settled = 0
+        #: Called when the two numbers become equal.
+        self.on_settled: Callable[[], None] | None = None
 
 
 class Confirmation:
@@ -84,6 +104,10 @@ class Wait:
     #: A rejection that another wait has reported meanwhile.
     error: Error | None = None
 
+    def may_report(self, publisher: Publisher | None) -> bool:
+        """Returns False if a rejection of `publisher` would make one job fail for another."""
+        return not (isinstance(self.caller, JobPublisher) and isinstance(publisher, JobPublisher))
+
 
 class Rejections:
     """Remembers each rejection until its publisher has been told, and as unseen until anybody has."""
@@ -100,8 +124,16 @@ class Rejections:
             return
         self.prune()
         message._own = publisher.rejected = _add(publisher.rejected, message)
+        if isinstance(publisher, JobPublisher) and publisher.owns_rejections:
+            return
         key = publisher if publisher in self._unseen or len(self._unseen) < MAX_UNSEEN else None
         message._unseen = self._unseen[key] = _add(self._unseen.get(key), message)
+
+    def hand_over(self, job: JobPublisher) -> None:
+        """Treats the rejections of a job like any others, because they can no longer make it fail."""
+        job.owns_rejections = False
+        if (own := job.rejected) and own.pending and len(self._unseen) < MAX_UNSEEN:
+            job.rejected, self._unseen[job] = None, own
 
     def prune(self) -> None:
         if self._has_reported:
@@ -127,6 +159,9 @@ class Rejections:
         if (own := wait.caller.rejected) and own.pending:
             if unseen := self._unseen.get(wait.caller):
                 unseen.closed = self._has_reported = True
+            for each in self.waits.copy():
+                if each.caller is wait.caller:  # another thread or task of the same job
+                    each.error = each.error or own.error()
             own.closed = True
             return own.error()
         if wait.error or not self._unseen:
@@ -136,10 +171,12 @@ class Rejections:
         waiting = {each.caller for each in waits if not each.message}
         awaited = Counter(message._unseen for message in {each.message for each in waits} if message)
         for publisher, tally in self._unseen.copy().items():
-            if tally.pending and (closing or (publisher not in waiting and tally.pending > awaited[tally])):
+            is_free = publisher not in waiting and tally.pending > awaited[tally] and wait.may_report(publisher)
+            if tally.pending and (closing or is_free):
                 error = tally.error()
                 for each in waits:
-                    each.error = each.error or error
+                    if each is wait or each.may_report(publisher):
+                        each.error = each.error or error
                 tally.closed = self._has_reported = True
                 break
         return wait.error

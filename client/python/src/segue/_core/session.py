@@ -1,8 +1,12 @@
 import secrets
 from collections import Counter
+from typing import TYPE_CHECKING
 
 from .._errors import Error, ErrorCode
 from ..v1 import client_pb2 as pb
+
+if TYPE_CHECKING:
+    from .messages import Message
 
 #: The most that the link header and the envelope add to the contents of a frame.
 FRAME_OVERHEAD_BYTES = 128
@@ -21,6 +25,8 @@ class Session:
         self.open = self.ended = False
         #: The number of each consumer's deliveries that still need a settlement, including the buffered ones.
         self.unsettled: Counter[int] = Counter()
+        #: The deliveries that the broker can still revoke, by consumer and tag.
+        self.revocable: dict[int, dict[int, "Message"]] = {}
         #: If the router has asked the client to move: its request, and the time at which the client stays instead.
         self.departure: tuple[pb.Reconnect, float] | None = None
         #: While new work waits for that move: when it must be sent anyway.
