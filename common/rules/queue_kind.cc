@@ -4,6 +4,7 @@
 
 #include <string_view>
 
+#include "common/catalog/catalog_state.h"
 #include "common/names/mqtt_names.h"
 #include "common/names/rabbitmq_names.h"
 #include "common/rules/queue_arguments.h"
