@@ -23,6 +23,7 @@ void Subscription::reset() {
   unsent.clear();
   suspects.clear();
   expects_trial = false;
+  revoked.clear();
   state = State::kWaiting;
 }
 
@@ -86,6 +87,7 @@ TranslatedSettle translate(const Subscription& subscription, const v1::Settle& s
     translated.set_delay_ms(settled.delay_ms());
     translated.set_unseen(settled.unseen());
     translated.set_is_nack(settled.is_nack());
+    translated.set_was_revoked(settled.was_revoked());
     if (!settled.reason().empty()) translated.set_reason(failure_reason(settled.reason()));
   }
   return result;

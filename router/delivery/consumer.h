@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <list>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -57,6 +58,8 @@ struct Subscription {
   RangeSet suspects;
   /// True if the node's next delivery is probably a suspect that needs a trial.
   bool expects_trial = false;
+  /// The node's numbers for the deliveries that were revoked before the client had them.
+  std::map<v1::RevokeReason, RangeSet> revoked;
 
   std::uint64_t last_tag() const { return base + delivered; }
   /// Returns the node's number of the oldest delivery that is not settled, or 0 if there is none.

@@ -269,7 +269,7 @@ void DeliveryFlow::release_forwarded(Subscription& subscription) {
 }
 
 void DeliveryFlow::write(SharedPrefetch::Batch& batch) {
-  const Subscription& subscription = *consumers_.find(batch.source);
+  Subscription& subscription = *consumers_.find(batch.source);
   Consumer& consumer = *subscription.consumer;
   const std::uint64_t first_tag =
       consumer.tags->add(batch.source, {batch.first_tag, batch.first_tag + batch.count - 1},
@@ -281,7 +281,7 @@ void DeliveryFlow::write(SharedPrefetch::Batch& batch) {
   write(subscription, first_tag, batch);
 }
 
-void DeliveryFlow::write(const Subscription& subscription, std::uint64_t first_tag,
+void DeliveryFlow::write(Subscription& subscription, std::uint64_t first_tag,
                          SharedPrefetch::Batch& batch) {
   const Consumer& consumer = *subscription.consumer;
   keys_.on_delivered(consumer.session, consumer.number, first_tag, batch.keys,
@@ -293,6 +293,7 @@ void DeliveryFlow::write(const Subscription& subscription, std::uint64_t first_t
   deliver.set_batch(std::move(batch.messages));
   if (Session* session = sessions_.find(consumer.session))
     session->deliver(deliver_frame_, batch.bodies, batch.count);
+  revocations_.on_written(subscription);
 }
 
 void DeliveryFlow::release(const SharedPrefetch::Batch& batch) {

@@ -11,6 +11,7 @@
 #include "common/base/loop_time.h"
 #include "router/catalog/catalog_view.h"
 #include "router/delivery/consumer_table.h"
+#include "router/delivery/revocations.h"
 #include "router/delivery/shared_prefetch.h"
 #include "router/delivery/unsettled_keys.h"
 #include "router/flow/delivery_memory.h"
@@ -30,13 +31,15 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   /// outlive this object.
   DeliveryFlow(ConsumerTable& consumers, const CatalogView& catalog, ShardRoutes& routes,
                SessionTable& sessions, NodeRequests& requests, UnsettledKeys& keys,
-               DeliveryMemory& memory, const LoopTime& time, std::uint64_t& next_id)
+               Revocations& revocations, DeliveryMemory& memory, const LoopTime& time,
+               std::uint64_t& next_id)
       : consumers_(consumers),
         catalog_(catalog),
         routes_(routes),
         sessions_(sessions),
         requests_(requests),
         keys_(keys),
+        revocations_(revocations),
         memory_(memory),
         time_(time),
         next_id_(next_id) {}
@@ -95,8 +98,7 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   /// Makes the queue's next consumer start with the partition after `first`.
   void pass_first_turn(Consumer& consumer, QueueId first);
   /// Sends the messages to the client, with its tags starting at `first_tag`.
-  void write(const Subscription& subscription, std::uint64_t first_tag,
-             SharedPrefetch::Batch& batch);
+  void write(Subscription& subscription, std::uint64_t first_tag, SharedPrefetch::Batch& batch);
   void send_limits(const Subscription& subscription);
   void serve(const Consumer& consumer);
   void review_soon(const Channel& channel);
@@ -107,6 +109,7 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   SessionTable& sessions_;
   NodeRequests& requests_;
   UnsettledKeys& keys_;
+  Revocations& revocations_;
   DeliveryMemory& memory_;
   const LoopTime& time_;
   std::uint64_t& next_id_;

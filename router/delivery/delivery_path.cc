@@ -84,7 +84,9 @@ DeliveryPath::DeliveryPath(const LimitsConfig& limits, std::uint64_t max_partiti
       confirms_(sessions),
       keys_(catalog, routes),
       gets_(catalog, routes, sessions, requests, keys_, next_id_),
-      flow_(consumers_, catalog, routes, sessions, requests, keys_, memory, time, next_id_),
+      revocations_(consumers_, gets_, sessions),
+      flow_(consumers_, catalog, routes, sessions, requests, keys_, revocations_, memory, time,
+            next_id_),
       settles_(consumers_, flow_, gets_, confirms_, routes, time) {}
 
 Consumer* DeliveryPath::find_active(const Session& session, std::uint64_t number) {
@@ -180,7 +182,8 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   const ShardRoute& route = routes_.of(queue);
   if (route.node == nullptr)
     return context.fail(Code::kShardUnavailable, queue.name(), route.problem());
-  const bool takes_bursts = consume.prefetch_is_default() && subscription.ack_timeout_ms() == 0 &&
+  const bool takes_bursts = consume.prefetch_is_default() && !consume.is_worker_pool() &&
+                            subscription.ack_timeout_ms() == 0 &&
                             drops_bursts(queue, catalog_.state().policies());
   const std::uint32_t prefetch_count = takes_bursts ? 0 : consume.prefetch_count();
   subscription.set_prefetch_count(prefetch_count);
@@ -343,6 +346,8 @@ void DeliveryPath::on_ended(ConsumerId id, const v1::Error& reason) {
   // A partition was deleted, but the others continue. Its node has reported it as durably empty, so
   // confirm the settles whose replies the deletion has overtaken.
   confirms_.on_consumer_gone(id, nullptr);
+  // If the whole queue is being deleted, a partition's node may report that first.
+  revocations_.revoke_all(*subscription, v1::REVOKE_REASON_QUEUE_DELETED);
   flow_.forget(*subscription);
   consumers_.remove(*subscription);
   if (consumer.is_cancelled) finish_cancel(consumer);
@@ -357,8 +362,11 @@ void DeliveryPath::end(Consumer& consumer, const v1::Error& reason) {
   v1::RouterFrame frame;
   frame.mutable_consumer_cancelled()->set_consumer(consumer.number);
   *frame.mutable_consumer_cancelled()->mutable_reason() = reason;
-  for (const Subscription& subscription : consumer.subscriptions)
+  for (const Subscription& subscription : consumer.subscriptions) {
     confirms_.on_consumer_gone(subscription.id, &reason);
+    revocations_.revoke_all(subscription, is_not_found(reason) ? v1::REVOKE_REASON_QUEUE_DELETED
+                                                               : v1::REVOKE_REASON_REQUEUED);
+  }
   remove(consumer);
   if (consume_request) {
     consume_request->fail(reason);
@@ -561,6 +569,7 @@ bool DeliveryPath::resize_next(const v1::QueueDefinition& queue, Resize& resize)
 
 void DeliveryPath::on_queue_deleted(QueueId queue) {
   flow_.on_queue_deleted(queue);
+  revocations_.on_queue_deleted(queue);
   for (const ConsumerId id : consumers_.subscriptions_to(queue))
     on_ended(id, make_error(Code::kNotFound, "", "the queue was deleted"));
 }
@@ -680,6 +689,10 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
       on_timed_out(ConsumerId(event.consumer()), event.timed_out());
       continue;
     }
+    if (event.has_revoked()) {
+      revocations_.on_revoked(node, ConsumerId(event.consumer()), event.revoked());
+      continue;
+    }
     Subscription* const subscription = consumers_.find(ConsumerId(event.consumer()));
     if (subscription == nullptr) continue;
     // During a move, either node may report a displacement, and neither repeats it.
@@ -746,11 +759,15 @@ void DeliveryPath::on_timed_out(ConsumerId id, const v1::TimedOut& event) {
     notice.set_consumer(consumer.number);
     const std::uint64_t tag = subscription->base + event.number();
     notice.set_timed_out_tag(consumer.tags ? consumer.tags->tag_of(id, tag) : tag);
-  } else if (const auto fetched = gets_.timed_delivery(id, event.number())) {
-    session = sessions_.find(fetched->first);
-    notice.set_timed_out_tag(fetched->second);
+  } else if (const auto owner = gets_.owner_of(id)) {
+    session = sessions_.find(owner->session);
+    const RangeSet tags = gets_.find(owner->session)->tags_of([&](const auto& delivery) {
+      return delivery.queue == owner->queue && delivery.number == event.number();
+    });
+    if (!tags.empty()) notice.set_timed_out_tag(tags.front().first);
   }
-  if (session == nullptr || notice.timed_out_tag() == 0) return;
+  if (session == nullptr || !session->dialect().reports_timeouts || notice.timed_out_tag() == 0)
+    return;
   *notice.mutable_reason() =
       make_error(Code::kPreconditionFailed, "",
                  fmt::format("Timeout value used: {} ms. Acknowledge sooner, or raise the queue's "
@@ -793,6 +810,7 @@ void DeliveryPath::end_subscriptions(const RouteFilter& lost) {
   std::set<ConsumerId> ending;
   for (const auto& [id, subscription] : consumers_.subscriptions()) {
     if (!lost(*subscription->route)) continue;
+    revocations_.revoke_all(*subscription, v1::REVOKE_REASON_REQUEUED);
     flow_.on_lost(*subscription);
     if (!subscription->consumer->is_cancelled) continue;
     subscription->state = Subscription::State::kCancelled;
@@ -803,6 +821,7 @@ void DeliveryPath::end_subscriptions(const RouteFilter& lost) {
   for (const ConsumerId id : ending) {
     if (const Subscription* first = consumers_.find(id)) finish_cancel(*first->consumer);
   }
+  revocations_.on_gets_lost(lost);
   gets_.on_lost(lost);
 }
 

@@ -16,6 +16,7 @@
 #include "router/delivery/delivery_flow.h"
 #include "router/delivery/get_path.h"
 #include "router/delivery/oversized_headers.h"
+#include "router/delivery/revocations.h"
 #include "router/delivery/settle_confirms.h"
 #include "router/delivery/settle_path.h"
 #include "router/delivery/unsettled_keys.h"
@@ -190,6 +191,7 @@ class DeliveryPath {
   UnsettledKeys keys_;
   GetPath gets_;
   ConsumerTable consumers_;
+  Revocations revocations_;
   DeliveryFlow flow_;
   SettlePath settles_;
   OversizedHeaders oversized_headers_{time_, log_};

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <iterator>
 
 #include "common/messages/failure_reason.h"
 #include "router/delivery/consumer.h"
@@ -28,13 +29,13 @@ std::uint64_t GetDeliveries::delivered(const Subscription& subscription, QueueId
   return last_tag_;
 }
 
-std::uint64_t GetDeliveries::tag_of(QueueId queue, std::uint64_t number) const {
-  const std::uint64_t incarnation = subscriptions_.at(queue).incarnation;
+RangeSet GetDeliveries::tags_of(const std::function<bool(const Delivery&)>& selects) const {
+  RangeSet tags;
   for (const auto& [tag, delivery] : tags_) {
-    if (delivery.queue == queue && delivery.incarnation == incarnation && delivery.number == number)
-      return tag;
+    if (selects(delivery) && delivery.incarnation == subscriptions_.at(delivery.queue).incarnation)
+      tags.add({tag, tag});
   }
-  return 0;
+  return tags;
 }
 
 GetDeliveries::Settled GetDeliveries::settle(const v1::Settle& settle) {
@@ -50,7 +51,7 @@ GetDeliveries::Settled GetDeliveries::settle(const v1::Settle& settle) {
     auto at = tags_.lower_bound(first);
     while (at != tags_.end() && at->first <= last) {
       settle_one(at->second, settled, result);
-      at = tags_.erase(at);
+      at = settled.outcome() == v1::OUTCOME_EXTEND ? std::next(at) : tags_.erase(at);
       ++found;
     }
     if (found < last - first + 1 || last - first + 1 == 0) {
@@ -83,6 +84,7 @@ void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& 
       ranges.rbegin()->delay_ms() == settled.delay_ms() &&
       ranges.rbegin()->unseen() == settled.unseen() &&
       ranges.rbegin()->is_nack() == settled.is_nack() &&
+      ranges.rbegin()->was_revoked() == settled.was_revoked() &&
       ranges.rbegin()->tags().last() + 1 == delivery.number) {
     ranges.rbegin()->mutable_tags()->set_last(delivery.number);
     return;
@@ -94,6 +96,7 @@ void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& 
   added.set_delay_ms(settled.delay_ms());
   added.set_unseen(settled.unseen());
   added.set_is_nack(settled.is_nack());
+  added.set_was_revoked(settled.was_revoked());
   if (!reason.empty()) added.set_reason(std::move(reason));
 }
 

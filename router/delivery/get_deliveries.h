@@ -1,11 +1,13 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <set>
 #include <unordered_map>
 
 #include "common/base/ids.h"
+#include "common/base/range_set.h"
 #include "router/nodes/shard_routes.h"
 #include "segue/v1/client.pb.h"
 #include "segue/v1/peer.pb.h"
@@ -29,6 +31,11 @@ class GetDeliveries {
     const ShardRoute* route;
     v1::PeerSettle settle;
   };
+  struct Delivery {
+    QueueId queue;
+    std::uint64_t incarnation;
+    std::uint64_t number;
+  };
   struct Settled {
     std::vector<Part> parts;
     bool stale = false;
@@ -48,19 +55,13 @@ class GetDeliveries {
   /// Records the node's delivery `number` and returns the delivery tag to give to the client.
   std::uint64_t delivered(const Subscription& subscription, QueueId queue, std::uint64_t number);
   std::size_t unsettled() const { return tags_.size(); }
-  /// Returns the tag of the unsettled delivery `number` from `queue`, or 0 if there is none.
-  std::uint64_t tag_of(QueueId queue, std::uint64_t number) const;
+  /// Returns the tags of the unsettled deliveries that `selects` accepts, except the lost ones.
+  RangeSet tags_of(const std::function<bool(const Delivery&)>& selects) const;
   Settled settle(const v1::Settle& settle);
   /// Invalidates the deliveries made over the selected routes.
   void on_lost(const RouteFilter& lost);
 
  private:
-  struct Delivery {
-    QueueId queue;
-    std::uint64_t incarnation;
-    std::uint64_t number;
-  };
-
   void settle_one(const Delivery& delivery, const v1::SettledTags& settled, Settled& result);
 
   std::map<QueueId, Subscription> subscriptions_;

@@ -73,9 +73,7 @@ void GetPath::send(Get get) {
   if (route.node != nullptr) {
     GetDeliveries::Subscription* subscription = gets.find(id);
     if (subscription == nullptr) subscription = &gets.add(id, ConsumerId(next_id_++), route);
-    if (session->dialect().reports_timeouts) {
-      timed_.try_emplace(subscription->id, session->id(), id);
-    }
+    owners_.try_emplace(subscription->id, Owner{session->id(), id});
     request.mutable_get()->set_consumer(subscription->id.value);
   }
   NodeRequests::Options options;
@@ -198,7 +196,7 @@ void GetPath::end_session(SessionId session) {
   // The nodes do not reply once the subscriptions have ended.
   for (const std::uint64_t request : gets.mapped().pending_requests) requests_.forget(request);
   for (const auto& [queue, subscription] : gets.mapped().subscriptions())
-    timed_.erase(subscription.id);
+    owners_.erase(subscription.id);
 }
 
 const GetDeliveries* GetPath::find(SessionId session) const {
@@ -206,12 +204,9 @@ const GetDeliveries* GetPath::find(SessionId session) const {
   return found == deliveries_.end() ? nullptr : &found->second;
 }
 
-std::optional<std::pair<SessionId, std::uint64_t>> GetPath::timed_delivery(
-    ConsumerId subscription, std::uint64_t number) const {
-  const auto found = timed_.find(subscription);
-  if (found == timed_.end()) return std::nullopt;
-  const auto [session, queue] = found->second;
-  return std::pair(session, deliveries_.at(session).tag_of(queue, number));
+std::optional<GetPath::Owner> GetPath::owner_of(ConsumerId subscription) const {
+  const auto found = owners_.find(subscription);
+  return found == owners_.end() ? std::nullopt : std::optional(found->second);
 }
 
 }  // namespace segue::router

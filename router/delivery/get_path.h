@@ -51,13 +51,14 @@ class GetPath {
     const GetDeliveries* const gets = find(session);
     return gets != nullptr && gets->unsettled() > 0;
   }
-  /// Finds the delivery that a node reports as timed out. `number` is the node's delivery number.
-  /// Returns the session and the client's delivery tag. The tag is 0 if the client has settled it.
-  /// Returns nullopt if the subscription is unknown, or its session is not notified of timeouts.
-  std::optional<std::pair<SessionId, std::uint64_t>> timed_delivery(ConsumerId subscription,
-                                                                    std::uint64_t number) const;
+  struct Owner {
+    SessionId session;
+    QueueId queue;
+  };
+  /// Returns the session whose gets use the subscription, or nullopt if there is none.
+  std::optional<Owner> owner_of(ConsumerId subscription) const;
   /// Returns the number of records in memory. Used to detect leaks.
-  std::size_t retained_count() const { return deliveries_.size() + timed_.size() + large_.size(); }
+  std::size_t retained_count() const { return deliveries_.size() + owners_.size() + large_.size(); }
 
  private:
   /// A Get request, and the partitions that it has yet to try, the next one last.
@@ -92,8 +93,7 @@ class GetPath {
   UnsettledKeys& keys_;
   std::uint64_t& next_id_;
   std::unordered_map<SessionId, GetDeliveries> deliveries_;
-  /// The session and queue of each subscription, if the session reports timeouts.
-  std::unordered_map<ConsumerId, std::pair<SessionId, QueueId>> timed_;
+  std::unordered_map<ConsumerId, Owner> owners_;  // by subscription
   std::unordered_map<SessionId, LargeGets> large_;
   std::uint64_t turn_ = 0;     // rotates the partition that a Get tries first
   std::vector<Get> deferred_;  // until the next tick

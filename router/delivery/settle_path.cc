@@ -109,8 +109,8 @@ bool SettlePath::forward(Subscription& subscription, const v1::Settle& settle, c
 }
 
 // Fails an ack, reject or requeue whose consumer does not exist. The delivery tags are reported as
-// stale if they were issued before the connection to the node was lost. Otherwise they are reported
-// as invalid.
+// stale if they were revoked, or issued before the connection to the node was lost. Otherwise they
+// are reported as invalid.
 bool SettlePath::settle_removed(const v1::Settle& settle, const JoinPtr& join) {
   std::uint64_t stale_tag = 0;
   if (const SessionConsumers* state = consumers_.find(join->session)) {
@@ -118,9 +118,10 @@ bool SettlePath::settle_removed(const v1::Settle& settle, const JoinPtr& join) {
     if (found != state->stale_tags.end()) stale_tag = found->second;
   }
   const auto is_stale = [&](const v1::SettledTags& settled) {
-    return check_settled_tags(settled) == nullptr && settled.tags().last() <= stale_tag;
+    return check_settled_tags(settled) == nullptr &&
+           (settled.was_revoked() || settled.tags().last() <= stale_tag);
   };
-  if (stale_tag > 0 && std::ranges::all_of(settle.settled(), is_stale))
+  if (!settle.settled().empty() && std::ranges::all_of(settle.settled(), is_stale))
     return note_errors(join, /*stale=*/true, "");
   return note_errors(
       join, /*stale=*/false,

@@ -44,6 +44,7 @@ SharedPrefetch::Batch slice(const SharedPrefetch::Batch& batch, std::uint32_t fi
   copy(whole.delivery_count(), part.mutable_delivery_count());
   copy(whole.retry_count(), part.mutable_retry_count());
   copy(whole.offsets(), part.mutable_offsets());
+  copy(whole.keys(), part.mutable_keys());
   part.set_client_keeps_order(whole.client_keeps_order());
   decltype(batch.keys) keys;
   copy(batch.keys, &keys);

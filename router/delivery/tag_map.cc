@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/ranges_within.h"
 #include "common/messages/failure_reason.h"
 #include "router/delivery/consumer.h"
 
@@ -125,11 +126,20 @@ std::map<ConsumerId, std::uint64_t> TagMap::receive(std::uint64_t tag) {
 }
 
 std::uint64_t TagMap::tag_of(ConsumerId subscription, std::uint64_t own_tag) const {
+  RangeSet own_tags;
+  own_tags.add({own_tag, own_tag});
+  const RangeSet tags = tags_of(subscription, own_tags);
+  return tags.empty() ? 0 : tags.front().first;
+}
+
+RangeSet TagMap::tags_of(ConsumerId subscription, const RangeSet& own_tags) const {
+  RangeSet tags;
   for (const auto& [last, run] : open_) {
-    if (run.subscription == subscription && run.tags.first <= own_tag && own_tag <= run.tags.last)
-      return last - (run.tags.last - own_tag);
+    if (run.subscription != subscription) continue;
+    for (const NumberRange& own : ranges_within(own_tags, run.tags))
+      tags.add({last - (run.tags.last - own.first), last - (run.tags.last - own.last)});
   }
-  return 0;
+  return tags;
 }
 
 }  // namespace segue::router

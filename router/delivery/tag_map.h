@@ -40,6 +40,8 @@ class TagMap {
   std::map<ConsumerId, std::uint64_t> receive(std::uint64_t tag);
   /// Returns the client's tag for a subscription's unsettled delivery, or 0.
   std::uint64_t tag_of(ConsumerId subscription, std::uint64_t own_tag) const;
+  /// Returns the client's tags for the unsettled deliveries among a subscription's `own_tags`.
+  RangeSet tags_of(ConsumerId subscription, const RangeSet& own_tags) const;
 
   /// Returns the subscription's tag of the client's oldest unsettled delivery, or 0 if that belongs
   /// to another subscription.

@@ -36,6 +36,7 @@ void Worker::resume_deliveries(std::uint32_t prefetch, Duration job_time) {
 void Worker::on_open() {
   subscribed_ = has_long_job_ = false;
   held_.clear();
+  positions_.clear();
 }
 
 Duration Worker::act() {
@@ -54,6 +55,7 @@ void Worker::subscribe() {
   request.mutable_consume()->set_queue(pool_.queue().name);
   request.mutable_consume()->set_consumer(++subscription_);
   request.mutable_consume()->set_prefetch_count(prefetch_);
+  request.mutable_consume()->set_reports_positions(true);
   call(std::move(request), [this](const v1::Reply& reply) {
     if (!reply.has_error()) return;
     subscribed_ = false;
@@ -78,6 +80,7 @@ void Worker::settle() {
   v1::ClientFrame frame;
   frame.mutable_settle()->set_consumer(subscription_);
   v1::SettledTags* range = nullptr;
+  positions_.clear();
   for (const auto& [tag, message] : std::exchange(held_, {})) {
     const v1::Outcome outcome = pool_.fails(message) ? v1::OUTCOME_REQUEUE : v1::OUTCOME_ACK;
     if (range == nullptr || range->outcome() != outcome || range->tags().last() + 1 != tag) {
@@ -97,6 +100,13 @@ void Worker::settle() {
   send(std::move(frame));
 }
 
+void Worker::check_revoked(Ledger::MessageId message, std::uint64_t position) {
+  for (const auto& [tag, held_position] : positions_) {
+    if (held_.at(tag) != message || held_position != position) continue;
+    world_.fail(fmt::format("not revoked: {} received #{} again while it held it", id(), message));
+  }
+}
+
 void Worker::on_frame(const v1::RouterFrame& frame, std::string_view bodies) {
   const v1::DeliveryBatch& batch = frame.deliver().batch();
   std::uint64_t tag = frame.deliver().first_tag();
@@ -106,9 +116,13 @@ void Worker::on_frame(const v1::RouterFrame& frame, std::string_view bodies) {
     const bool redelivered = i < batch.redelivered_size() && batch.redelivered(i);
     const Ledger::MessageId message = ledger_.on_delivered(pool_.queue(), body, redelivered);
     pool_.on_delivered(*this, message);
+    check_revoked(message, batch.offsets(i));
+    positions_[tag] = batch.offsets(i);
     held_[tag++] = message;
     has_long_job_ |= world_.one_in(4);
   }
+  for (const v1::Range& tags : frame.revoked().tags())
+    positions_.erase(positions_.lower_bound(tags.first()), positions_.upper_bound(tags.last()));
   if (frame.settle_ok().has_error())
     ledger_.on_disruption(id() + " cannot settle: " + frame.settle_ok().error().text());
   if (frame.has_consumer_cancelled()) {

@@ -44,6 +44,8 @@ class Worker final : public Client {
   void subscribe();
   void send_qos();
   void settle();
+  /// Checks that an earlier delivery of the message at `position` was settled or revoked.
+  void check_revoked(Ledger::MessageId message, std::uint64_t position);
 
   WorkerPool& pool_;
   Habit habit_;
@@ -56,6 +58,9 @@ class Worker final : public Client {
   bool must_send_qos_ = false;
   std::uint64_t subscription_ = 0;
   std::map<std::uint64_t, Ledger::MessageId> held_;
+  /// The queue positions of the held deliveries that are not revoked, by tag. A resent message has
+  /// one id but two positions.
+  std::map<std::uint64_t, std::uint64_t> positions_;
 };
 
 }  // namespace segue::simulation

@@ -1,6 +1,7 @@
 #include "node/queues/consumer/ack_deadlines.h"
 
 #include <algorithm>
+#include <chrono>
 #include <iterator>
 
 namespace segue::node {
@@ -50,6 +51,19 @@ void AckDeadlines::settled_below(Consumer& consumer, std::uint64_t number) {
 
 void AckDeadlines::forget(Consumer& consumer) {
   consumers_.erase(&consumer);
+}
+
+void AckDeadlines::save(Consumer& consumer, TimePoint now, v1::MovedConsumer& moved) const {
+  const auto found = consumers_.find(&consumer);
+  if (found == consumers_.end()) return;
+  for (const auto& [first, deadline] : found->second.by_first) {
+    if (deadline.until == TimePoint::max()) continue;
+    v1::AckDeadline& saved = *moved.add_deadlines();
+    saved.mutable_numbers()->set_first(first);
+    saved.mutable_numbers()->set_last(deadline.last);
+    saved.set_remaining_ms(static_cast<std::uint64_t>((std::max(deadline.until, now) - now) /
+                                                      std::chrono::milliseconds(1)));
+  }
 }
 
 std::vector<AckDeadlines::Due> AckDeadlines::take_due(TimePoint now) {

@@ -7,6 +7,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/range_set.h"
+#include "segue/v1/delivery_state.pb.h"
 
 namespace segue::node {
 
@@ -33,6 +34,8 @@ class AckDeadlines {
   /// Removes and returns the deliveries whose deadline has passed.
   std::vector<Due> take_due(TimePoint now);
   bool empty() const { return consumers_.empty(); }
+  /// Adds the time that the consumer's deliveries have left to `moved`.
+  void save(Consumer& consumer, TimePoint now, v1::MovedConsumer& moved) const;
 
  private:
   struct Deadline {

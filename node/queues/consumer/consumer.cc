@@ -5,6 +5,7 @@
 #include <limits>
 #include <utility>
 
+#include "common/base/ranges_within.h"
 #include "common/rules/queue_arguments.h"
 
 namespace segue::node {
@@ -97,6 +98,7 @@ void Consumer::save(v1::MovedConsumer& moved, TimePoint now) const {
     saved.set_bytes(run.bytes);
     saved.set_age_seconds(run.age_seconds(now));
   }
+  write_ranges(cancelled_.ranges(), moved.mutable_cancelled());
   for (const DeliveryWindow::Sent& sent : window_.in_flight()) {
     moved.add_in_flight_numbers(sent.last_number);
     moved.add_in_flight_bytes(sent.bytes);
@@ -111,6 +113,10 @@ void Consumer::restore(const v1::MovedConsumer& moved) {
   last_counted_ = may_return_unsent_ ? last_received_ : moved.delivered();
   for (int i = 0; i < std::min(moved.in_flight_numbers_size(), moved.in_flight_bytes_size()); ++i) {
     window_.add({moved.in_flight_numbers(i), moved.in_flight_bytes(i)});
+  }
+  for (const v1::Range& numbers : moved.cancelled()) {
+    if (numbers.first() <= numbers.last() && numbers.last() < next_number_)
+      cancelled_.add({numbers.first(), numbers.last()});
   }
   // These deliveries have spent the credit of another node, so they count only for the window.
   window_.forwarded(UINT64_MAX, [](const DeliveryWindow::Sent&) {});
@@ -147,6 +153,15 @@ std::vector<Unacked::Numbered> Consumer::take_uncounted(std::uint64_t number) {
   const std::uint64_t last = std::min(number, next_number_ - 1);
   if (last <= last_counted_) return {};
   return unacked_.find({std::exchange(last_counted_, last) + 1, last});
+}
+
+std::uint64_t Consumer::count_cancelled_and_gone(NumberRange numbers) const {
+  std::uint64_t count = 0;
+  for (const NumberRange& part : ranges_within(cancelled_, numbers)) {
+    count += part.count();
+    for (const Unacked::Numbered& held : unacked_.find(part)) count -= held.numbers.count();
+  }
+  return count;
 }
 
 Duration Consumer::max_transit_time() const {

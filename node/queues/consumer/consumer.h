@@ -68,6 +68,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// it has no credit until resume().
   void restore(const v1::MovedConsumer& moved);
   void resume() { suspended_ = false; }
+  bool is_suspended() const { return suspended_; }
 
   void subscribe(Queue& queue, const v1::Subscribe& request);
   /// Sets the subscription time of a consumer that displaces others. See DisplacementOrder.
@@ -150,6 +151,11 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::uint64_t next_number() const { return next_number_; }
   Unacked& unacked() { return unacked_; }
   const Unacked& unacked() const { return unacked_; }
+  /// Returns the numbers of the cancelled deliveries that the client has yet to settle. Those that
+  /// have timed out since are no longer in unacked().
+  RangeSet& cancelled() { return cancelled_; }
+  /// Returns how many of the deliveries `numbers` were cancelled, and have then timed out.
+  std::uint64_t count_cancelled_and_gone(NumberRange numbers) const;
   /// Returns the pending settle and requeue tasks, which run one at a time, in order.
   std::list<IncrementalTaskQueue::Task>& tasks() { return tasks_; }
   /// Records that the client has received the deliveries up to tag `number`. Their bytes no longer
@@ -227,6 +233,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::uint64_t last_counted_ = 0;
   std::uint64_t last_delivery_bytes_ = 0;
   Unacked unacked_;
+  RangeSet cancelled_;
   std::unique_ptr<StreamCursor> stream_;
   std::list<IncrementalTaskQueue::Task> tasks_;
   DeliveryWindow window_;

@@ -15,6 +15,7 @@ std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Queu
     v1::MovedConsumer& moved = *state.add_consumers();
     moved.set_router(static_cast<std::uint32_t>(peer - peers.begin()));
     consumer->save(moved, subscriptions_.now());
+    subscriptions_.save_deadlines(*consumer, moved);
     *moved.mutable_kept_keys() = queues_.kept_keys().keys_of(*consumer);
     queues_.kept_keys().remove(*consumer, moved.kept_keys());
     const Queue* queue = consumer->candidate_of();
@@ -62,6 +63,7 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
     if (consumer.candidate_of() != nullptr && !moved.handed_over() && !moved.role_undecided())
       queue->readers->is_decided = true;
     restore_unacked(consumer, moved, restored);
+    subscriptions_.restore_deadlines(consumer, moved);
     if (moved.for_gets() || !moved.stopped()) continue;
     queue->readers->remove(consumer);
     if (moved.handed_over() && consumer.candidate_of() != nullptr)

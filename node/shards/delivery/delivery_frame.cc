@@ -79,6 +79,11 @@ DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer) {
   if (const Queue* const queue = consumer.queue()) {
     if (!keys_.empty() && (!queue->settings.kind.is_strict || consumer.is_worker_pool()))
       wire::append_number(batch, Raw::kClientKeepsOrderFieldNumber, 1);
+    if (!keys_.empty() && consumer.is_worker_pool()) {
+      wire::append_nested(batch, Raw::kKeysFieldNumber, [&] {
+        for (const std::uint64_t key : keys_) append_le(batch, key);
+      });
+    }
     if (!suspects_.empty()) {
       const std::uint32_t limit = queue->settings.delivery_limit.value_or(0);
       write_ranges(suspects_.ranges(), built.delivery.mutable_suspects());

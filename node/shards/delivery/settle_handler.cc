@@ -53,6 +53,7 @@ SettleHandler::Work::Work(PeerId peer_id, const v1::PeerSettle& settle)
     added.delay_ms = part.delay_ms();
     added.unseen = part.unseen();
     added.is_nack = part.is_nack();
+    added.was_revoked = part.was_revoked();
     added.is_retry = is_retry;
     if (!part.reason().empty()) added.reason = failure_reason(part.reason());
   }
@@ -62,6 +63,8 @@ void SettleHandler::on_settle(PeerId peer, const v1::PeerSettle& settle) {
   Work work(peer, settle);
   Consumer* consumer = subscriptions_.find(peer, settle.consumer());
   if (consumer == nullptr) {
+    if (!work.tags.empty() && std::ranges::all_of(work.tags, &Tags::was_revoked))
+      return reply(work);
     work.error = fmt::format(
         "settle: consumer {} is unknown, or was cancelled and has no unsettled deliveries",
         settle.consumer());
@@ -149,6 +152,11 @@ Step SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& bud
     subscriptions_.on_returned_unsent(consumer, known);
   subscriptions_.on_received(consumer, known.last);
   const bool extends = tags.outcome == v1::OUTCOME_EXTEND;
+  if (!consumer.cancelled().empty()) {
+    // It is no error to settle a cancelled job, even after its timeout.
+    if (work.settled == 0) work.settled = consumer.count_cancelled_and_gone(known);
+    if (!extends) consumer.cancelled().remove(known);
+  }
   if (extends) {
     if (extend(consumer, known, work, budget) == Step::kRetryLater) return Step::kRetryLater;
   } else {
@@ -161,7 +169,7 @@ Step SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& bud
         "a stream does not redeliver, so the retry delay has no effect; publish the message to a "
         "queue to retry it");
   }
-  if (settled == numbers.count()) return Step::kDone;
+  if (settled == numbers.count() || tags.was_revoked) return Step::kDone;
   return refuse(settled == 0
                     ? "unknown or already settled"
                     : fmt::format("{} only {} of them; the others are unknown or already settled",
@@ -245,7 +253,8 @@ void SettleHandler::settle_runs(const Consumer& consumer, const std::vector<Unac
   // A release requeues messages without raising their delivery counts. It needs no log record,
   // because a restart requeues unsettled messages anyway.
   if (tags.outcome == v1::OUTCOME_RELEASE) {
-    return subscriptions_.release(runs, work.paused, tags.unseen);
+    return subscriptions_.release(runs, work.paused, tags.unseen,
+                                  static_cast<std::int64_t>(tags.delay_ms));
   }
   for (const Unacked::Run& run : runs) {
     Lane* lane = queues_.find(run.queue);

@@ -33,6 +33,7 @@ class SettleHandler {
     std::uint64_t delay_ms;
     bool unseen;
     bool is_nack;
+    bool was_revoked;
     bool is_retry;  // the outcome was OUTCOME_RETRY, and has been replaced by OUTCOME_REQUEUE
     std::string reason;
   };

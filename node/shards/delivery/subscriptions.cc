@@ -5,9 +5,12 @@
 #include <vector>
 
 #include <algorithm>
+#include <ranges>
 #include <string>
 #include <utility>
 
+#include "common/base/ranges_within.h"
+#include "common/messages/expiry.h"
 #include "common/proto_helpers/error_cause.h"
 #include "common/text/number_format.h"
 #include "node/base/status_error.h"
@@ -474,8 +477,83 @@ void Subscriptions::on_tick() {
     retimed_.clear();
   }
   if (leases_.empty()) return;
-  for (AckDeadlines::Due& due : leases_.take_due(clock_.now)) {
-    requeue_unsettled_ranges(*due.consumer, std::move(due.numbers), true);
+  for (const AckDeadlines::Due& due : leases_.take_due(clock_.now))
+    time_out(*due.consumer, due.numbers);
+}
+
+void Subscriptions::restore_deadlines(Consumer& consumer, const v1::MovedConsumer& moved) {
+  // The queue's timeout may have been removed during the move.
+  if (!consumer.uses_ack_deadlines()) return;
+  for (const v1::AckDeadline& deadline : moved.deadlines()) {
+    const NumberRange numbers{deadline.numbers().first(), deadline.numbers().last()};
+    if (numbers.first > numbers.last || numbers.last >= consumer.next_number()) continue;
+    const std::chrono::milliseconds remaining(
+        std::min<std::uint64_t>(deadline.remaining_ms(), kMaxExpirationMs));
+    consumer.set_ack_deadline(leases_, numbers, clock_.now + remaining);
+  }
+}
+
+void Subscriptions::time_out(Consumer& consumer, const std::vector<NumberRange>& numbers) {
+  // The router would ignore the report until it has joined the shard, so try again on the next
+  // tick.
+  if (consumer.is_suspended()) {
+    for (const NumberRange& range : numbers) consumer.set_ack_deadline(leases_, range, clock_.now);
+    return;
+  }
+  RangeSet revoked;
+  std::vector<NumberRange> cancelled;
+  for (const NumberRange& range : numbers) {
+    if (consumer.unacked().find(range, 1).empty()) continue;
+    revoked.add(range);
+    cancelled.append_range(ranges_within(consumer.cancelled(), range));
+  }
+  report_revoked(consumer, revoked, v1::REVOKE_REASON_TIMED_OUT);
+  // The timeout of a cancelled job is no failure, and must not close an AMQP channel.
+  const std::shared_ptr<Consumer> kept = consumer.shared_from_this();
+  for (const NumberRange& range : cancelled) revoked.remove(range);
+  if (!cancelled.empty()) requeue_unsettled_ranges(consumer, std::move(cancelled), false);
+  if (!revoked.empty())
+    requeue_unsettled_ranges(consumer, ranges_within(revoked, {1, revoked.highest()}), true);
+}
+
+RangeSet Subscriptions::cancel_deliveries(Lane& lane, const RangeSet& sequences) {
+  RangeSet wanted = sequences;
+  for (const auto& [first, last] : lane.messages.replaced().ranges()) wanted.remove({first, last});
+  RangeSet found;
+  if (wanted.empty() || lane.messages.unacked() == 0) return found;
+  for (const auto& [id, peer] : peers_) {
+    for (const auto& [number, consumer] : peer.consumers) {
+      if (consumer->shard() != lane.messages.shard()) continue;
+      RangeSet numbers;
+      for (const auto& [first_number, run] : consumer->unacked().by_number()) {
+        if (run.queue != lane.messages.id()) continue;
+        for (const NumberRange& part : ranges_within(wanted, run.sequences())) {
+          const std::uint64_t first = first_number + (part.first - run.first.value);
+          numbers.add({first, first + part.count() - 1});
+          consumer->cancelled().add({first, first + part.count() - 1});
+          found.add(part);
+        }
+      }
+      // resume() reports the cancelled deliveries of a suspended consumer.
+      if (!consumer->is_suspended())
+        report_revoked(*consumer, numbers, v1::REVOKE_REASON_CANCELLED);
+    }
+  }
+  for (const auto& [first, last] : found.ranges())
+    shards_.of(lane).settler.cancel_unacked(lane, {first, last});
+  return found;
+}
+
+void Subscriptions::report_revoked(const Consumer& consumer, const RangeSet& numbers,
+                                   v1::RevokeReason reason) {
+  constexpr std::ptrdiff_t kMaxRangesPerEvent = 4096;
+  for (const auto& chunk : numbers.ranges() | std::views::chunk(kMaxRangesPerEvent)) {
+    v1::ConsumerEvent event;
+    event.set_consumer(consumer.number());
+    event.mutable_revoked()->set_reason(reason);
+    write_ranges(chunk | std::ranges::to<RangeSet::Map>(),
+                 event.mutable_revoked()->mutable_numbers());
+    output_.consumer_event(consumer.peer(), std::move(event));
   }
 }
 
@@ -611,6 +689,7 @@ void Subscriptions::resume(PeerId peer, ShardId shard) {
     consumer->resume();
     // The router ignores what this node reports before the router has joined the shard.
     if (consumer->activated_ms() > 0) report_subscribed(*consumer);
+    report_revoked(*consumer, consumer->cancelled(), v1::REVOKE_REASON_CANCELLED);
     if (!consumer->stopped()) after_change(*consumer);
   }
 }
@@ -809,6 +888,13 @@ void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<Num
       if (consumer.stream() != nullptr) consumer.stream()->has_skipped = true;
       std::vector<Unacked::Run> runs;
       all->messages += take(consumer, all->numbers[all->next], budget, runs);
+      for (const Unacked::Run& run : runs) {
+        const Lane* const lane = timed_out ? queues_.find(run.queue) : nullptr;
+        if (lane == nullptr) continue;
+        timeouts_.on_timed_out(*lane, run.sequences(),
+                               consumer.ack_timeout(lane->queue_settings().consumer_timeout),
+                               clock_.now);
+      }
       if (all->numbers[all->next].first <= last_counted) {
         requeue(runs, 0, RequeueCause::kAbandoned, all->queues,
                 all->verdict ? &*all->verdict : nullptr);
@@ -862,7 +948,7 @@ void Subscriptions::requeue(const std::vector<Unacked::Run>& runs, std::int64_t 
 }
 
 void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues& queues,
-                            bool unseen) {
+                            bool unseen, std::int64_t delay_ms) {
   for (const Unacked::Run& run : runs) {
     Lane* lane = begin_requeue(run.queue, queues);
     if (lane == nullptr) continue;
@@ -874,7 +960,7 @@ void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues&
     } else {
       lane->messages.redeliveries().on_released(run.sequences());
     }
-    shards_.of(*lane).settler.release(*lane, run.sequences());
+    shards_.of(*lane).settler.release(*lane, run.sequences(), delay_ms);
   }
 }
 

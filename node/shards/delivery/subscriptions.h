@@ -26,6 +26,7 @@
 #include "node/shards/delivery/deferred_subscriptions.h"
 #include "node/shards/delivery/delivery_rates.h"
 #include "node/shards/delivery/displacement_order.h"
+#include "node/shards/delivery/timeout_history.h"
 #include "node/shards/retention/auto_delete.h"
 #include "node/shards/retention/unused_queues.h"
 #include "node/shards/shard_table.h"
@@ -109,8 +110,19 @@ class Subscriptions {
   /// Restarts the timeouts of the queue's unsettled deliveries after x-consumer-timeout has
   /// changed.
   void retime(const Queue& queue) { retimed_.insert(queue.messages.id()); }
+  /// Adds the time that the consumer's deliveries have left to `moved`.
+  void save_deadlines(Consumer& consumer, v1::MovedConsumer& moved) const {
+    leases_.save(consumer, clock_.now, moved);
+  }
+  /// Replaces the timeouts that lease() has started with the remaining times in `moved`.
+  void restore_deadlines(Consumer& consumer, const v1::MovedConsumer& moved);
   /// Requeues deliveries whose acknowledgement timeout has passed.
   void on_tick();
+  TimeoutHistory& timeouts() { return timeouts_; }
+  const TimeoutHistory& timeouts() const { return timeouts_; }
+  /// Cancels the messages among `sequences` that are delivered and unsettled, and revokes their
+  /// deliveries. Returns those that were not cancelled before. Visits all consumers of the node.
+  RangeSet cancel_deliveries(Lane& lane, const RangeSet& sequences);
 
   /// Queues `work` behind the consumer's earlier tasks. It may run over several loop iterations.
   /// Calls after_change() when the consumer has no tasks left. May destroy `consumer` before
@@ -131,8 +143,9 @@ class Subscriptions {
   void requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms, RequeueCause cause,
                PausedQueues& queues, CrashVerdict* verdict = nullptr);
   /// Acts like requeue(), but does not increment the delivery counts. The messages are flagged as
-  /// redelivered unless `unseen` is set.
-  void release(const std::vector<Unacked::Run>& runs, PausedQueues& queues, bool unseen = false);
+  /// redelivered unless `unseen` is set, and become ready after `delay_ms`.
+  void release(const std::vector<Unacked::Run>& runs, PausedQueues& queues, bool unseen = false,
+               std::int64_t delay_ms = 0);
   void end_requeue(const PausedQueues& queues);
 
   /// See MemoryShares::max_ranges(). A queue or consumer with more ranges gets no deliveries.
@@ -220,6 +233,9 @@ class Subscriptions {
   void restart_deadlines(Consumer& consumer);
   /// Adds the deliveries up to `number` to the statistics, unless they were counted when sent.
   void count_deliveries(Consumer& consumer, std::uint64_t number);
+  /// Revokes and requeues the deliveries `numbers`, if they are unsettled. May destroy `consumer`.
+  void time_out(Consumer& consumer, const std::vector<NumberRange>& numbers);
+  void report_revoked(const Consumer& consumer, const RangeSet& numbers, v1::RevokeReason reason);
   /// Sends TimedOut if any of the deliveries `numbers` is unsettled, and the peer expects that
   /// event.
   void report_timeout(Consumer& consumer, NumberRange numbers);
@@ -239,6 +255,7 @@ class Subscriptions {
   Logger& log_;
   AckDeadlines leases_;        // acknowledgement deadlines of all consumers
   std::set<QueueId> retimed_;  // queues whose x-consumer-timeout changed since the last tick
+  TimeoutHistory timeouts_;
   std::map<PeerId, Peer> peers_;
   /// Keeps consumers with unfinished tasks alive, even after their peer disconnects.
   std::unordered_map<const Consumer*, std::shared_ptr<Consumer>> busy_consumers_;

@@ -1,0 +1,210 @@
+"""The broker reports the deliveries that it takes away, and a consumer timeout outlasts a shard move."""
+
+import collections
+import contextlib
+import time
+import uuid
+
+import pytest
+
+import amqp10_client
+import native_session
+import stomp_client
+from cluster import TIMEOUT, eventually, running_cluster
+from native_session import protocol
+from queue_helpers import interrupt, open_channel, publish, set_policy, status
+
+pytestmark = pytest.mark.slow
+
+LAYOUTS = pytest.mark.parametrize("partitions", [{}, {"partitions": 4}], ids=["whole", "partitioned"])
+STRICT = {"key_source": "correlation-id", "strict_order": True}
+
+
+class Worker(native_session.Session):
+    """A native consumer with the number 1, whose frames the test reads by their kind."""
+
+    def __init__(self, cluster, queue, **terms):
+        self.unread = collections.defaultdict(collections.deque)
+        super().__init__(cluster.endpoint(), "/", ("", ""))
+        [reply] = self.request([protocol.Request(consume={"queue": queue, "consumer": 1, **terms})])
+        self.consume_ok = reply.consume_ok
+
+    def _receive(self, deadline):
+        frame = super()._receive(deadline)
+        kind = frame.WhichOneof("body")
+        self.unread[kind].append(getattr(frame, kind))
+        return frame
+
+    def next(self, kind):
+        deadline = time.monotonic() + TIMEOUT
+        while not self.unread[kind]:
+            self._receive(deadline)
+        return self.unread[kind].popleft()
+
+    def revoked(self):
+        """Returns the reason and the tags of the next report."""
+        report = self.next("revoked")
+        reason = report.DESCRIPTOR.fields_by_name["reason"].enum_type.values_by_number[report.reason].name
+        tags = [tag for tags in report.tags for tag in range(tags.first, tags.last + 1)]
+        return reason.removeprefix("REVOKE_REASON_"), tags
+
+    def settle(self, tag, outcome="OUTCOME_ACK", **options):
+        """Returns the error code of a confirmed settle, or 0."""
+        settled = {"tags": {"first": tag, "last": tag}, "outcome": outcome, **options}
+        self._send(settle=protocol.Settle(consumer=1, settled=[settled], confirm_id=1))
+        return self.next("settle_ok").error.code
+
+
+@pytest.fixture(scope="module")
+def broker():
+    with running_cluster(nodes=2, stomp=True) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def work(broker):
+    with contextlib.ExitStack() as workers:
+        yield lambda queue, **terms: workers.enter_context(contextlib.closing(Worker(broker, queue, **terms)))
+
+
+def declare(cluster, jobs=(b"a1",), **arguments):
+    """Returns a filled queue. A job's body is its message id, and starts with its key."""
+    queue, channel = uuid.uuid4().hex, open_channel(cluster)
+    channel.declare(queue, durable=True,
+                    arguments={"x-" + name.replace("_", "-"): value for name, value in arguments.items()})
+    channel.connection.close()
+    publish(cluster, queue, jobs, lambda body: {"correlation_id": body[:1].decode(), "message_id": body.decode()})
+    return queue
+
+
+def cancel(cluster, queue):
+    cluster.segue("queue", "purge", queue, "--filter", "message-id=a1", "--running")
+
+
+@contextlib.contextmanager
+def short_timeout(cluster, queue):
+    set_policy(cluster, queue, {"consumer-timeout": 200})
+    yield
+    set_policy(cluster, queue, {"consumer-timeout": 600_000})
+
+
+@LAYOUTS
+def test_a_timeout_revokes_the_delivery(broker, work, partitions):
+    worker = work(declare(broker, consumer_timeout=200, retry_delay=600_000, **partitions))
+    assert worker.revoked() == ("TIMED_OUT", [1])
+    assert worker.settle(1, "OUTCOME_EXTEND") == 406
+    assert worker.settle(1, "OUTCOME_RELEASE", was_revoked=True) == 0
+
+
+@LAYOUTS
+def test_deleting_the_queue_revokes_the_deliveries_of_a_cancelled_consumer(broker, work, partitions):
+    queue = declare(broker, **partitions)
+    worker = work(queue)
+    worker.next("deliver")
+    worker.request([protocol.Request(cancel={"consumer": 1})])
+    broker.api("DELETE", f"queues/%2F/{queue}")
+    assert worker.revoked() == ("QUEUE_DELETED", [1])
+
+
+def test_the_restart_of_a_node_revokes_its_deliveries(broker, work):
+    queue = declare(broker, [b"a1", b"b1"])
+    worker = work(queue, prefetch_count=1)
+    worker.next("deliver")
+    assert worker.settle(1) == 0
+    worker.next("deliver")
+    interrupt(broker, queue, "kill")
+    assert worker.revoked() == ("REQUEUED", [2])
+
+
+@LAYOUTS
+def test_a_cancelled_job_blocks_its_key_until_it_is_settled(broker, work, partitions):
+    queue = declare(broker, [b"a1", b"a2"], **STRICT, **partitions)
+    worker = work(queue)
+    worker.next("deliver")
+    cancel(broker, queue)
+    assert worker.revoked() == ("CANCELLED", [1])
+    publish(broker, queue, [b"b1"], lambda body: {"correlation_id": "b"})
+    assert worker.next("deliver").batch.messages.headers[0].properties.correlation_id == "b"
+    assert worker.settle(1, "OUTCOME_REQUEUE") == 0
+    assert worker.next("deliver").batch.messages.headers[0].properties.message_id == "a2"
+
+
+def test_a_cancelled_job_can_be_acknowledged_after_a_move_and_its_timeout(broker, work):
+    queue = declare(broker, [b"a1", b"a2"], **STRICT)
+    worker = work(queue)
+    worker.next("deliver")
+    cancel(broker, queue)
+    interrupt(broker, queue, "move")
+    with short_timeout(broker, queue):
+        assert worker.next("deliver").batch.messages.headers[0].properties.message_id == "a2"
+    assert worker.settle(1) == 0
+    assert worker.settle(1) == 406
+
+
+def amqp091(cluster, queue):
+    """Returns functions that receive a job, acknowledge one, and disconnect. So do the next two."""
+    channel = open_channel(cluster)
+    channel.consume(queue)
+    return channel.receive, lambda job: channel.ack(job.method.delivery_tag), channel.connection.disconnect
+
+
+def amqp10(cluster, queue):
+    connection = amqp10_client.Connection(cluster.address(listener="amqp"))
+    link = connection.session().receiver(f"/queues/{queue}", credit=10)
+    return link.receive, link.settle, connection.disconnect
+
+
+def stomp(cluster, queue):
+    client = stomp_client.Client(cluster.address(listener="stomp"))
+    client.subscribe(f"/amq/queue/{queue}", ack="client-individual")
+    return client.message, client.ack, client.abort
+
+
+@pytest.mark.parametrize("connect", [amqp091, amqp10, stomp])
+def test_the_timeout_and_the_late_ack_of_a_cancelled_job_are_no_error(broker, connect):
+    queue = declare(broker)
+    receive, ack, disconnect = connect(broker, queue)
+    job = receive()
+    cancel(broker, queue)
+    assert status(broker, queue)["messages_unacknowledged"] == 1
+    with short_timeout(broker, queue):
+        eventually(lambda: status(broker, queue)["messages_unacknowledged"] == 0)
+    ack(job)
+    publish(broker, queue, [b"next"])
+    assert receive().body == b"next"
+    disconnect()
+
+
+def test_a_release_with_a_delay_pauses_the_key_and_does_not_count(broker, work):
+    queue = declare(broker, [b"a1", b"a2"], delivery_limit=0, **STRICT)
+    worker = work(queue, is_worker_pool=True)
+    first = worker.next("deliver").batch
+    assert worker.settle(1, "OUTCOME_RELEASE", delay_ms=600_000) == 0
+    publish(broker, queue, [b"b1"], lambda body: {"correlation_id": "b"})
+    other = worker.next("deliver").batch
+    assert other.messages.headers[0].properties.correlation_id == "b"
+    broker.segue("queue", "retry", queue)
+    again = worker.next("deliver").batch
+    assert again.messages.headers[0].properties.message_id == "a1" and not again.delivery_count
+    assert len(first.keys) == 1 and first.keys == again.keys != other.keys
+
+
+@pytest.mark.parametrize("is_worker_pool", [False, True])
+def test_only_a_plain_consumer_takes_the_burst_of_a_short_queue(broker, work, is_worker_pool):
+    worker = work(declare(broker, max_length=10), prefetch_count=1, prefetch_is_default=True,
+                  is_worker_pool=is_worker_pool)
+    assert worker.consume_ok.prefetch_is_unlimited != is_worker_pool
+
+
+def test_repeated_moves_do_not_postpone_a_timeout(broker, work):
+    queue = declare(broker, consumer_timeout=5000)
+    worker = work(queue)
+    worker.next("deliver")
+    worker.settle(1, "OUTCOME_EXTEND")
+
+    def has_timed_out():
+        interrupt(broker, queue, "move")
+        worker.request([protocol.Request(queue_status={"name": queue})])
+        return worker.unread["deliver"]
+    eventually(has_timed_out)
+    assert worker.revoked() == ("TIMED_OUT", [1])
