@@ -17,6 +17,11 @@ void remove_keys_and_ids(v1::QueueDescription& queue) {
     queue.mutable_oldest_delivery()->clear_key();
     queue.mutable_oldest_delivery()->clear_message_id();
   }
+  if (queue.has_repeated_timeout()) {
+    queue.mutable_repeated_timeout()->clear_key();
+    queue.mutable_repeated_timeout()->clear_message_id();
+  }
+  queue.clear_blocked_keys();
   for (v1::ResizeBlocker& blocker : *queue.mutable_resize_blockers()) blocker.clear_key();
 }
 

@@ -15,6 +15,7 @@
 #include "common/proto_helpers/listing.h"
 #include "common/rules/queue_arguments.h"
 #include "common/text/number_format.h"
+#include "common/text/time_text.h"
 
 namespace segue::router {
 
@@ -30,6 +31,7 @@ constexpr double kHeldBacklogSeconds = 30;
 constexpr std::uint64_t kAttentionAgeMs = 10'000;
 /// Neither does a backlog that will be gone within this time.
 constexpr double kAttentionDrainSeconds = 300;
+constexpr std::size_t kMaxShownReasonBytes = 120;
 
 v1::Diagnosis cause(v1::Diagnosis::Cause kind, std::string text) {
   v1::Diagnosis diagnosis;
@@ -154,6 +156,44 @@ v1::Diagnosis diagnose_memory_wait(const v1::ConsumerDescription& waiter) {
                    holders_sentence(waiter.memory_holders()));
 }
 
+/// Returns a phrase such as " with the key 'a' and the id 'b'", or "" if both are empty.
+std::string with_key_and_id(const std::string& key, const std::string& id) {
+  std::string text = key.empty() ? "" : " with the key " + in_quotes(key);
+  if (!id.empty())
+    text += fmt::format(" {} the id {}", key.empty() ? "with" : "and", in_quotes(id));
+  return text;
+}
+
+v1::Diagnosis diagnose_timeout_loop(const v1::QueueDescription& queue) {
+  const v1::RepeatedTimeout& loop = queue.repeated_timeout();
+  return cause(
+      v1::Diagnosis::CAUSE_TIMEOUT_LOOP,
+      fmt::format("A job{} has reached the consumer timeout ({}) {}, and starts again each time, "
+                  "even if it succeeds later. If it needs more time, raise x-consumer-timeout or "
+                  "call extend() while it runs.{}",
+                  with_key_and_id(loop.key(), loop.message_id()), human_duration(loop.timeout_ms()),
+                  counted(loop.count(), "time"),
+                  queue.consumers() == 0 ? " The queue has no consumer now." : ""));
+}
+
+/// Returns sentences on the keys that wait for a retry backoff, or "" if there are none.
+std::string blocked_keys_text(const v1::QueueDescription& queue) {
+  std::string text;
+  for (const v1::BlockedKey& blocked : queue.blocked_keys()) {
+    text += fmt::format(" The key {} waits for a retry at ", in_quotes(blocked.key()));
+    append_time(text, blocked.next_attempt_ms());
+    if (!blocked.failure_reason().empty())
+      text += ", after the error " + in_quotes(blocked.failure_reason(), kMaxShownReasonBytes);
+    text += '.';
+  }
+  const auto named = static_cast<std::uint64_t>(queue.blocked_keys_size());
+  if (named > 0 && queue.groups_in_backoff() > named)
+    text += fmt::format(" In all, {} wait.", counted(queue.groups_in_backoff(), "key"));
+  if (named > 0 || queue.groups_in_backoff() > 0)
+    text += " Once the cause of a failure is repaired, `segue queue retry` ends its backoff.";
+  return text;
+}
+
 v1::Diagnosis find_cause(const v1::QueueDescription& queue, const v1::ConsumerDescription& holder) {
   const v1::Traffic& traffic = queue.traffic();
   if (!queue.available())
@@ -171,6 +211,7 @@ v1::Diagnosis find_cause(const v1::QueueDescription& queue, const v1::ConsumerDe
         v1::Diagnosis::CAUSE_PAUSED,
         fmt::format("Deliveries are paused, with {}.", counted(queue.ready(), "waiting message")));
   }
+  if (queue.has_repeated_timeout()) return diagnose_timeout_loop(queue);
   // After a consumer's crash, its messages are redelivered once and then acknowledged or held.
   if (queue.consumers() > 0 &&
       traffic.redeliver_rate() > 2 * (traffic.ack_rate() + traffic.reject_rate()) &&
@@ -212,6 +253,11 @@ v1::Diagnosis find_cause(const v1::QueueDescription& queue, const v1::ConsumerDe
   if (traffic.ack_rate() > 0 &&
       static_cast<double>(queue.unacked()) > kHeldBacklogSeconds * traffic.ack_rate())
     return trend(queue, queue.unacked());
+  if (queue.in_backoff() > 0) {
+    return cause(v1::Diagnosis::CAUSE_NONE,
+                 fmt::format("No messages are ready, and the queue has {} in retry backoff.",
+                             counted(queue.in_backoff(), "message")));
+  }
   return cause(v1::Diagnosis::CAUSE_NONE, "No messages are waiting.");
 }
 
@@ -241,6 +287,9 @@ v1::Diagnosis diagnose(const v1::QueueDescription& queue, const v1::ConsumerDesc
                                   "nearly filled the disk of node {}. {}",
                                   queue.stopped_on(), diagnosis.text()));
   }
+  // In a timeout loop, a worker postpones the redelivery while its earlier run goes on.
+  if (!queue.has_repeated_timeout() || queue.groups_in_backoff() > 1)
+    diagnosis.mutable_text()->append(blocked_keys_text(queue));
   if (!queue.has_crowded_key()) return diagnosis;
   const v1::CrowdedKey& crowded = queue.crowded_key();
   diagnosis.mutable_text()->append(
@@ -273,6 +322,7 @@ std::optional<int> attention_rank(const v1::QueueDescription& queue, v1::Diagnos
     case v1::Diagnosis::CAUSE_STOPPED:
     case v1::Diagnosis::CAUSE_KEYS_FULL:
     case v1::Diagnosis::CAUSE_REDELIVERY_LOOP:
+    case v1::Diagnosis::CAUSE_TIMEOUT_LOOP:
       return 0;
     case v1::Diagnosis::CAUSE_STALLED_CONSUMER:
       return 1;
@@ -340,12 +390,8 @@ void explain_oldest_delivery(const v1::ConsumerDescription& holder, v1::QueueDes
   if (oldest.age_ms() <= kBacklogAgeMs) return;
   std::string& text = *queue.mutable_diagnosis()->mutable_text();
   text += " The oldest unsettled delivery";
-  if (!oldest.key().empty()) text += fmt::format(", with the key '{}'", printable(oldest.key()));
-  if (!oldest.message_id().empty()) {
-    text += fmt::format("{} the id '{}'", oldest.key().empty() ? ", with" : " and",
-                        printable(oldest.message_id()));
-  }
-  if (!oldest.key().empty() || !oldest.message_id().empty()) text += ',';
+  if (const std::string name = with_key_and_id(oldest.key(), oldest.message_id()); !name.empty())
+    text += fmt::format(",{},", name);
   text += fmt::format(" {} {} {} ago.", oldest.is_from_get() ? "was fetched by" : "went to",
                       holder.has_session() ? holder_text(holder) : "a client",
                       human_duration(oldest.age_ms()));

@@ -17,6 +17,7 @@ namespace {
 constexpr int kPartitionShift = 57;
 constexpr std::uint64_t kPositionMask = (std::uint64_t{1} << kPartitionShift) - 1;
 static_assert(kMaxListedPartitions < 1 << (64 - kPartitionShift));
+constexpr int kMaxBlockedKeys = 3;
 
 /// Returns the queue itself, followed by its partitions from the oldest to the newest.
 std::vector<v1::Partition> members_of(const v1::QueueDefinition& queue) {
@@ -58,6 +59,11 @@ void add_description(const v1::QueueDescription& part, v1::QueueDescription& sum
     *sum.mutable_oldest_delivery() = part.oldest_delivery();
   if (part.has_crowded_key() && part.crowded_key().messages() >= sum.crowded_key().messages())
     *sum.mutable_crowded_key() = part.crowded_key();
+  if (part.repeated_timeout().count() > sum.repeated_timeout().count())
+    *sum.mutable_repeated_timeout() = part.repeated_timeout();
+  for (const v1::BlockedKey& blocked : part.blocked_keys()) {
+    if (sum.blocked_keys_size() < kMaxBlockedKeys) *sum.add_blocked_keys() = blocked;
+  }
   sum.set_consumer_capacity(capacity);
   sum.set_head_age_ms(age_ms);
   sum.set_dedupe_shortfall_ms(shortfall_ms);

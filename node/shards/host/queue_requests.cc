@@ -227,20 +227,21 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       if (request.status().declared()) unused_.touch(*queue);
       reply.set_deleting(queue->deleting);
       if (request.status().skip_idle() && queue->ready() + queue->unacked() == 0 &&
-          !queue->last_values && queue->traffic->rate(Flow::kRedelivered, clock_.now) == 0)
+          !queue->last_values && queue->traffic->rate(Flow::kRedelivered, clock_.now) == 0 &&
+          !oldest_.find_timeout_loop(*queue, disk_))
         break;
       describe(*queue, *reply.mutable_queue());
       if (const std::string& after = request.status().readers_after();
           queue->settings.kind.is_stream() && !after.empty())
         list_readers(*queue, after, *reply.mutable_queue()->mutable_stream());
       if (policies_ != nullptr) policies_->describe(queue->messages.id(), *reply.mutable_queue());
-      if (!request.status().diagnose()) break;
-      if (!request.status().hides_keys()) {
+      if (request.status().diagnose() && !request.status().hides_keys()) {
         queue->traffic->keys->describe(clock_.now, *reply.mutable_queue());
         key_scan_.describe(*queue, *reply.mutable_queue());
       }
-      return oldest_.send_with_status(peer, *queue, std::move(reply),
-                                      request.status().hides_keys());
+      return oldest_.send_with_status(peer, *queue, request.status(), disk_,
+                                      shards_.of(*queue).settler.failure_reasons(),
+                                      std::move(reply));
     case v1::QueueRequest::kCheckDelete:
       check_delete(request.check_delete(), *queue, reply);
       break;
