@@ -84,6 +84,8 @@ struct MemoryShares {
   std::uint64_t hash_ring_bytes() const { return limit / 16; }
   /// The history of queues.
   std::uint64_t history_bytes() const { return limit / 64; }
+  /// The reasons that consumers have given for failed deliveries.
+  std::uint64_t failure_reason_bytes() const { return limit / 32; }
   /// The idle read buffers that are kept for reuse.
   std::uint64_t kept_read_bytes() const { return limit / 32; }
   /// Each of the three buffers of shard transfers.
