@@ -114,6 +114,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
               [this](const v1::RouterQuery& query) { return answer(query); }),
         queues(lookup, node_requests, delivery, peers),
         takes(lookup, node_requests, routes, sessions, time),
+        jobs(lookup, queues, takes),
         gets(lookup, delivery.gets(), publish, sessions, time),
         lists(lookup, node_requests, usage, sessions, budget),
         report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, memory,
@@ -131,8 +132,8 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         explainer(config.mqtt.exchange, catalog, sessions),
         attention(lookup, leaders, node_requests, peers, sessions, budget, time),
         requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions,
-                 {topology, queues, takes, gets, delivery, lists, cluster, connections, history,
-                  traces, explainer, attention},
+                 {topology, queues, takes, jobs, gets, delivery, lists, cluster, connections,
+                  history, traces, explainer, attention},
                  budget, audit, time),
         exclusive(lookup, catalog_requests, sessions, time, log),
         authenticator(login_options(config, shares), catalog, catalog_requests, background, time,
@@ -282,6 +283,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   RouterPeers peers;
   QueueRequests queues;
   TakeRequests takes;
+  JobRequests jobs;
   GetRequests gets;
   ListRequests lists;
   ClusterReport report;

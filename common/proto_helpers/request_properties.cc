@@ -49,6 +49,8 @@ Resend resend_of_take(const v1::TakeMessages& take) {
 
 Audit audit_of_take(const v1::TakeMessages& take) {
   if (take.action() == v1::TakeMessages::ACTION_RESERVE) return kAuditedRead;
+  if (take.action() == v1::TakeMessages::ACTION_RETRY)
+    return audited_change("ended the backoff of selected messages of queue");
   return audited_change(take.action() == v1::TakeMessages::ACTION_PURGE
                             ? "purged selected messages of queue"
                             : "moved or exported messages out of queue");
@@ -101,6 +103,8 @@ std::optional<RequestProperties> properties_of(const v1::Request& request) {
     case Request::kTakeMessages:
       return Row{resend_of_take(request.take_messages()), audit_of_take(request.take_messages()),
                  kQueue};
+    case Request::kCancelJob:
+      return Row{kUnsafe, audited_change("cancelled jobs of queue"), kQueue};
     case Request::kBrowse:
       return Row{kSafe, kAuditedRead, kQueue};
     case Request::kTrace:  // a trace that was started twice ends by itself
@@ -206,6 +210,7 @@ std::optional<Resend> resend_of(const v1::QueueRequest& request) {
       return resend_if(only_restores(request.override_placement()));
     case Request::kTakeMessages:
       return resend_of_take(request.take_messages());
+    case Request::kRetryMessages:
     case Request::kPurge:
     case Request::kCancelDelayed:
     case Request::kChangePosition:

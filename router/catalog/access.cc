@@ -644,6 +644,8 @@ Status check_request(const CatalogState& catalog, const Principal& principal,
       return rights.queue(Right::kRead, request.remove_message().queue()).status();
     case v1::Request::kTakeMessages:
       return rights.queue(Right::kRead, request.take_messages().queue()).status();
+    case v1::Request::kCancelJob:
+      return rights.queue(Right::kRead, request.cancel_job().queue()).status();
     case v1::Request::kChangePosition:
       return rights.queue(Right::kRead, request.change_position().queue()).status();
     case v1::Request::kTrace:

@@ -28,6 +28,8 @@ RequestPool::Reservation RequestPool::reserve(SessionId session, const v1::Reque
   // Browsing consumes nothing, so a client could ask for the same large reply any number of times.
   if (request.has_browse() && !is_left_to_the_node(request.browse(), own == 0))
     bytes += std::clamp<std::uint64_t>(request.browse().max_bytes(), 1 << 20, 8 << 20);
+  // The router searches a page of headers for the job.
+  if (request.has_cancel_job()) bytes += 1 << 20;
   // These pages wait in memory for the nodes, or come from them.
   if (request.has_list_vhosts() || request.has_list_segments()) bytes += 256 << 10;
   reserved_[session] += bytes;

@@ -49,6 +49,12 @@ const google::protobuf::FieldDescriptor& operation_field(const v1::Request& requ
   return *v1::Request::descriptor()->FindFieldByNumber(request.operation_case());
 }
 
+/// Returns the name of the operation. A retry has its own, so that it does not look like a removal.
+std::string_view audited_action(const v1::Request& request) {
+  if (request.take_messages().action() == v1::TakeMessages::ACTION_RETRY) return "retry_messages";
+  return operation_field(request).name();
+}
+
 /// Returns the name of the queue, exchange or other object that a request refers to, or "".
 std::string named_object(const v1::Request& request) {
   const auto& operation = request.GetReflection()->GetMessage(request, &operation_field(request));
@@ -174,7 +180,8 @@ std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
                                                    const CatalogState& catalog, bool is_audited) {
   const std::optional<RequestProperties> properties = properties_of(request);
   if (!properties) return nullptr;
-  const bool is_step = request.has_take_messages() || request.has_remove_message();
+  const bool is_step =
+      request.has_take_messages() || request.has_remove_message() || request.has_cancel_job();
   // The router cancels the delayed wills of MQTT clients whenever they return.
   const bool is_change =
       properties->audit.kind == Audit::Kind::kChange &&
@@ -184,7 +191,9 @@ std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
   const std::string user = request.has_set_user() ? audited_user(request.set_user(), catalog) : "";
   const std::string name = named_object(request);
   // MQTT clients delete their queues whenever a session ends, which would displace other events.
-  const bool is_logged = is_change && !session.dialect().uses_internal_queues &&
+  // So would the jobs that applications cancel.
+  const bool is_logged = is_change && !request.has_cancel_job() &&
+                         !session.dialect().uses_internal_queues &&
                          !(properties->about == About::kQueue &&
                            is_temporary_queue(catalog, session.identity().vhost, name));
   const std::string summary = is_change ? fmt::format("{} {}", properties->audit.verb,
@@ -197,7 +206,7 @@ std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
       .user = session.principal(),
       .address = session.identity().address,
       .vhost = named.empty() ? session.identity().vhost : std::string(audited_text(named)),
-      .action = operation_field(request).name(),
+      .action = audited_action(request),
       .object = std::string(audited_text(!user.empty() ? user
                                          : is_change   ? audited_object(request)
                                                        : name)),
@@ -220,6 +229,10 @@ std::optional<std::uint64_t> AuditRecord::removed_by(const v1::Reply& reply) con
   if (reply.has_cancel_delayed_ok()) return reply.cancel_delayed_ok().cancelled();
   if (reply.has_queue_delete_ok() && !reply.queue_delete_ok().messages_unknown())
     return reply.queue_delete_ok().all_messages();
+  if (reply.has_cancel_job_ok()) {
+    const v1::CancelJobOk& jobs = reply.cancel_job_ok();
+    return jobs.delayed() + jobs.ready() + jobs.in_backoff() + jobs.running();
+  }
   if (!is_step) return std::nullopt;
   std::uint64_t count = action == "remove_message" ? 1 : 0;
   for (const v1::Range& range : reply.take_messages_ok().taken())

@@ -38,7 +38,7 @@ struct AuditRecord {
 
   static std::shared_ptr<const AuditRecord> of(const Session& session, const v1::Request& request,
                                                const CatalogState& catalog, bool is_audited);
-  /// Returns the number of messages that the request has removed, if it is a removal and knows.
+  /// Returns the number of messages that the request has removed or retried, if it knows.
   std::optional<std::uint64_t> removed_by(const v1::Reply& reply) const;
   /// Records the result, if `is_audited` is set. `session` is null if it has ended.
   void write(AuditLog& log, const Session* session, const v1::Error& error,

@@ -180,6 +180,8 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
       return handlers_.takes.remove_one(context, request.remove_message());
     case v1::Request::kTakeMessages:
       return handlers_.takes.take(context, request.take_messages());
+    case v1::Request::kCancelJob:
+      return handlers_.jobs.cancel(context, request.cancel_job());
     case v1::Request::kCheckAccess: {
       const Status allowed = check_request(catalog_.state(), session.principal(), context.vhost(),
                                            request.check_access(), budget_);

@@ -11,6 +11,7 @@
 #include "router/monitoring/trace_requests.h"
 #include "router/requests/cluster_requests.h"
 #include "router/requests/get_requests.h"
+#include "router/requests/job_requests.h"
 #include "router/requests/list_requests.h"
 #include "router/requests/queue_requests.h"
 #include "router/requests/removal_totals.h"
@@ -30,6 +31,7 @@ class RequestPath {
     TopologyRequests& topology;
     QueueRequests& queues;
     TakeRequests& takes;
+    JobRequests& jobs;
     GetRequests& gets;
     DeliveryPath& delivery;
     ListRequests& lists;

@@ -31,7 +31,25 @@ bool names_same_reservation(const v1::TakeMessages& one, const v1::TakeMessages&
          one.generation() == other.generation();
 }
 
+v1::QueueRequest take_query(const v1::QueueDefinition& owner, const v1::TakeMessages& request) {
+  v1::QueueRequest query;
+  query.set_queue_id(owner.id());
+  v1::TakeMessages& wanted = request.action() == v1::TakeMessages::ACTION_RETRY
+                                 ? *query.mutable_retry_messages()
+                                 : *query.mutable_take_messages();
+  wanted = request;
+  wanted.DiscardUnknownFields();
+  return query;
+}
+
 }  // namespace
+
+const v1::QueueDefinition* TakeRequests::owner_of_lane(const v1::QueueDefinition& queue,
+                                                       const v1::TakeMessages& request) const {
+  const v1::QueueDefinition* const part =
+      lookup_.catalog().state().find_queue(queue_of_lane(QueueId(request.lane())));
+  return part != nullptr && (part == &queue || part->partition_of() == queue.id()) ? part : nullptr;
+}
 
 void TakeRequests::release(SessionId session) {
   const auto entry = reservations_.extract(session);
@@ -47,28 +65,27 @@ void TakeRequests::release(SessionId session) {
 void TakeRequests::take(const RequestContext& context, const v1::TakeMessages& request) {
   const auto queue = lookup_.usable(context, request.queue());
   const Status valid = queue ? check_taken_positions(request) : queue.status();
-  const v1::QueueDefinition* const part =
-      lookup_.catalog().state().find_queue(queue_of_lane(QueueId(request.lane())));
-  const bool is_sent =
-      valid && part != nullptr && (part == *queue || part->partition_of() == (*queue)->id());
+  const v1::QueueDefinition* const part = valid ? owner_of_lane(**queue, request) : nullptr;
   // A node ends only the reservation that a request names. It does so in one step with the request,
   // so that no consumer gets the messages in between.
   if (const auto previous = reservations_.find(context.session());
-      is_sent && previous != reservations_.end() &&
+      part != nullptr && previous != reservations_.end() &&
       names_same_reservation(previous->second.query.take_messages(), request))
     reservations_.erase(previous);
   release(context.session());
   if (!valid) return context.fail(valid, request.queue());
+  if (part != nullptr && request.action() == v1::TakeMessages::ACTION_RESERVE &&
+      !request.positions().empty())
+    reservations_[context.session()] = {&routes_.of(*part), take_query(*part, request), time_.now};
+  forward(context, **queue, request);
+}
+
+void TakeRequests::forward(const RequestContext& context, const v1::QueueDefinition& queue,
+                           const v1::TakeMessages& request) {
+  const v1::QueueDefinition* const part = owner_of_lane(queue, request);
   // A partition is deleted only when it is empty, so none of its messages is left to take.
-  if (!is_sent) return context.done();
-  v1::QueueRequest query;
-  query.set_queue_id(part->id());
-  *query.mutable_take_messages() = request;
-  query.mutable_take_messages()->DiscardUnknownFields();
-  const ShardRoute& route = routes_.of(*part);
-  if (request.action() == v1::TakeMessages::ACTION_RESERVE && !request.positions().empty())
-    reservations_[context.session()] = {&route, query, time_.now};
-  nodes_.send(route, std::move(query), {}, {.wait_for_node = true},
+  if (part == nullptr) return context.done();
+  nodes_.send(routes_.of(*part), take_query(*part, request), {}, {.wait_for_node = true},
               [context](v1::QueueReply& answer, const SharedBytes&) {
                 if (answer.has_error()) return context.fail(answer.error());
                 v1::Reply reply;

@@ -10,7 +10,7 @@
 
 namespace segue::router {
 
-/// Forwards requests to reserve or remove selected messages. Renews each session's latest
+/// Forwards requests to reserve, remove or retry selected messages. Renews each session's latest
 /// reservation for as long as the session lasts. Not thread-safe.
 class TakeRequests {
  public:
@@ -21,6 +21,10 @@ class TakeRequests {
 
   void take(const RequestContext& context, const v1::TakeMessages& request);
   void remove_one(const RequestContext& context, const v1::RemoveMessage& request);
+  /// Passes `request` to the node of its lane. Unlike take(), leaves the session's reservation
+  /// alone. Requires valid positions.
+  void forward(const RequestContext& context, const v1::QueueDefinition& queue,
+               const v1::TakeMessages& request);
   /// Renews the reservations that are due, and ends those of closed sessions.
   void on_tick();
 
@@ -31,6 +35,9 @@ class TakeRequests {
     TimePoint sent_at;
   };
 
+  /// Returns `queue` or its partition, whichever has the request's lane, or else null.
+  const v1::QueueDefinition* owner_of_lane(const v1::QueueDefinition& queue,
+                                           const v1::TakeMessages& request) const;
   /// Ends the session's reservation, and has its node release the messages.
   void release(SessionId session);
 

@@ -8,6 +8,8 @@
 #include "node/base/peer/credit_claim.h"
 #include "node/base/peer/peer_output.h"
 #include "node/queues/queue_table.h"
+#include "node/shards/host/message_taker.h"
+#include "node/shards/shard_table.h"
 
 namespace segue::node {
 
@@ -29,6 +31,7 @@ struct BrowsePage {
   std::uint64_t lanes_before = 0;
   bool more_lanes = false;
   bool delayed = false;
+  bool omits_bodies = false;
   std::string through_key = {};
   std::uint64_t following = 0;  // see v1::BrowseOk
 };
@@ -37,15 +40,30 @@ struct BrowsePage {
 class BrowseReplies {
  public:
   /// The references must outlive this object.
-  BrowseReplies(QueueTable& queues, PeerOutput& output) : queues_(queues), output_(output) {}
+  BrowseReplies(QueueTable& queues, ShardTable& shards, const MessageTaker& taker,
+                PeerOutput& output)
+      : queues_(queues), shards_(shards), taker_(taker), output_(output) {}
 
+  /// Returns the messages at the front of `runs` that fill one page. Omitted bodies count too,
+  /// because the node still has to read them.
+  std::vector<MessageRun> fitting(const BrowsePage& page,
+                                  const std::vector<MessageRun>& runs) const;
   /// See v1::BrowseOk for `through` and `more`. If `claim` is set, it pays for the messages.
   void send(const BrowsePage& page, const std::vector<MessageRun>& runs, std::uint64_t through,
             bool more, CreditClaim* claim = nullptr);
   void fail(const BrowsePage& page, const Status& status);
 
  private:
+  /// Returns the page's lane, or null unless its messages have states.
+  const Lane* lane_with_states(const BrowsePage& page) const;
+  std::string reason_of(const Lane& lane, Sequence sequence) const;
+  /// Adds each message's state, delivery count, next attempt and failure reason.
+  void add_states(const BrowsePage& page, const Lane& lane, const std::vector<MessageRun>& runs,
+                  v1::BrowseOk& browsed) const;
+
   QueueTable& queues_;
+  ShardTable& shards_;
+  const MessageTaker& taker_;
   PeerOutput& output_;
 };
 

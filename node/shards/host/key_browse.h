@@ -22,12 +22,12 @@ class KeyBrowse {
  public:
   /// The references must outlive this object and its pending disk reads.
   KeyBrowse(DamageDetector& damage, QueueTable& queues, DeliveryCredit& credit,
-            const MemoryBudget& memory, PeerOutput& output, const LoopTime& clock)
+            const MemoryBudget& memory, BrowseReplies& replies, const LoopTime& clock)
       : damage_(damage),
         queues_(queues),
         credit_(credit),
         memory_(memory),
-        replies_(queues, output),
+        replies_(replies),
         clock_(clock) {}
 
   void on_browse(const BrowsePage& page, const Queue& queue, const v1::Browse& browse);
@@ -70,7 +70,7 @@ class KeyBrowse {
   QueueTable& queues_;
   DeliveryCredit& credit_;
   const MemoryBudget& memory_;
-  BrowseReplies replies_;
+  BrowseReplies& replies_;
   const LoopTime& clock_;
   FairQueue<RequestPtr> waiting_;  // by virtual host
   /// Requests whose reply does not fit in their router's memory yet, by router and virtual host,

@@ -13,7 +13,8 @@ namespace segue::node {
 
 /// Returns true if a last-value queue cannot answer the request while it rebuilds its index.
 inline bool needs_index(const v1::QueueRequest& request) {
-  return request.has_browse() || request.has_purge() || request.has_take_messages();
+  return request.has_browse() || request.has_purge() || request.has_take_messages() ||
+         request.has_retry_messages();
 }
 
 /// Rebuilds and prunes the indexes of last-value queues in bounded steps, and defers the

@@ -108,8 +108,10 @@ struct DiskBackedParts {
                       tasks, memory, clock, log),
         settles(queues, shards, subscriptions, output),
         gets(queues, shards, subscriptions, read_ahead, unused, rates, output, clock),
-        key_browse(damage, queues, credit, memory, output, clock),
-        browse(damage, queues, key_browse, output, clock),
+        taker(disk, queues, shards, subscriptions, clock),
+        browse_replies(queues, shards, taker, output),
+        key_browse(damage, queues, credit, memory, browse_replies, clock),
+        browse(damage, queues, key_browse, browse_replies, clock),
         key_scan(disk, damage, queues, shards, subscriptions, clock),
         oldest_delivery(damage, queues, subscriptions, output),
         indexer(disk, damage, queues, shards, clock, log),
@@ -118,8 +120,8 @@ struct DiskBackedParts {
         backups({"", options.free_disk_limit, options.backup_bytes_per_second,
                  options.backup_directory},
                 context, shards),
-        requests(disk, queues, shards, gets, browse, key_scan, oldest_delivery, collection, unused,
-                 tasks, output, clock),
+        requests(disk, queues, shards, gets, browse, taker, key_scan, oldest_delivery, collection,
+                 unused, tasks, output, clock),
         delivery(queues, shards, subscriptions, output, read_ahead, streams, gets, rates, clock),
         dead_letters({options.dead_letter_batch_bytes}, damage, queues, shards, memory, clock, log),
         producers(options.producer_window, shards, memory, log),
@@ -151,6 +153,8 @@ struct DiskBackedParts {
   Subscriptions subscriptions;
   SettleHandler settles;
   QueueGets gets;
+  MessageTaker taker;
+  BrowseReplies browse_replies;
   KeyBrowse key_browse;
   QueueBrowse browse;
   KeyScan key_scan;
@@ -682,10 +686,16 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   open.collection.on_tick();
   open.dead_letters.on_tick();
   open.backups.on_tick();
+  std::vector<FailureReasons*> reasons;
   for (const auto& [id, shard] : open.shards.all()) {
     shard->leader.on_tick();
     shard->settler.on_tick();
+    FailureReasons& own = shard->settler.failure_reasons();
+    if (own.bytes() == 0) continue;
+    own.forget_deleted([&](QueueId lane) { return parts.queues.find(lane) != nullptr; });
+    reasons.push_back(&own);
   }
+  FailureReasons::share_memory(std::move(reasons), parts.memory.shares().failure_reason_bytes());
 }
 
 void MemoryDataCenter::log_settlements() {

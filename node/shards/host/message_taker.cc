@@ -2,10 +2,20 @@
 
 #include <algorithm>
 #include <chrono>
+#include <utility>
 
+#include "common/base/ranges_within.h"
 #include "common/proto_helpers/message_state.h"
 
 namespace segue::node {
+
+namespace {
+
+/// A backoff with this end is the first to elapse. 0 would remove it without making its messages
+/// ready.
+constexpr std::int64_t kElapsedBackoffMs = 1;
+
+}  // namespace
 
 void MessageTaker::on_request(PeerId peer, std::uint64_t request_id, Queue& queue,
                               const v1::TakeMessages& wanted) {
@@ -28,47 +38,77 @@ void MessageTaker::on_request(PeerId peer, std::uint64_t request_id, Queue& queu
   for (const v1::Range& positions : wanted.positions())
     sequences.add(
         {positions.first() & kBrowseSequenceMask, positions.last() & kBrowseSequenceMask});
-  const RangeSet taken = lane->schedule ? take_delayed(*lane, sequences, wanted)
-                                        : take(*lane, unreserved(*lane, sequences), wanted);
+  const bool retries = wanted.action() == v1::TakeMessages::ACTION_RETRY;
+  const RangeSet taken = retries          ? retry(*lane, sequences, result)
+                         : lane->schedule ? take_delayed(*lane, sequences, wanted)
+                                          : take(*lane, sequences, wanted, result);
   write_ranges(taken.ranges(), result.mutable_taken());
-  for (const auto& [first, last] : taken.ranges()) sequences.remove({first, last});
-  if (!lane->schedule) result.set_held(count_present(*lane, sequences));
-
-  if (wanted.action() == v1::TakeMessages::ACTION_RESERVE)
+  if (!lane->schedule) {
+    // Make the released messages ready before the reply, and set the timer for the reserved ones.
+    std::size_t budget = 2 * kMaxTakenMessages;
+    shard.settler.end_backoff(*lane, budget);
+    queues_.note_new_head(*lane);
+    queues_.note_memory(*lane);
+  }
+  if (retries || wanted.action() == v1::TakeMessages::ACTION_RESERVE)
     return shard.leader.send(std::move(answer));
   shard.settler.reply_after_removals(std::move(answer),
                                      queue.messages.durability() == QueueDurability::kSync);
 }
 
-RangeSet MessageTaker::take(Lane& lane, const RangeSet& sequences, const v1::TakeMessages& wanted) {
+RangeSet MessageTaker::take(Lane& lane, RangeSet sequences, const v1::TakeMessages& wanted,
+                            v1::TakeMessagesOk& result) {
   Reservation found{wanted.generation(),
                     clock_.wall_ms + std::chrono::milliseconds(kReservationTime).count(),
                     {}};
   RangeSet taken;
-  for (const auto& [first, last] : sequences.ranges()) {
+  const RangeSet available = unreserved(lane, sequences);
+  for (const auto& [first, last] : available.ranges()) {
     for (const RetrySchedule::Part& part : lane.messages.withdraw_any({first, last}, disk_)) {
       found.messages.push_back(part);
       taken.add(part.sequences);
+      sequences.remove(part.sequences);
+      if (part.until_ms > clock_.wall_ms)
+        result.set_in_backoff(result.in_backoff() + part.sequences.count());
     }
   }
   ShardSettler& settler = shards_.of(lane).settler;
+  const bool purges = wanted.action() == v1::TakeMessages::ACTION_PURGE;
   if (wanted.action() == v1::TakeMessages::ACTION_RESERVE) {
     for (const RetrySchedule::Part& part : found.messages)
       reserve(lane, part.sequences, std::max(part.until_ms, found.until_ms));
     if (!taken.empty())
       reservations_[{lane.messages.id(), wanted.reservation()}] = std::move(found);
   } else {
-    const bool purges = wanted.action() == v1::TakeMessages::ACTION_PURGE;
     lane.messages.stats().settled += taken.count();
     for (const auto& [first, last] : taken.ranges())
       settler.remove(lane, {first, last}, purges ? RemovalReason::kPurged : RemovalReason::kAcked);
     if (purges) settler.count_dropped(lane, DiscardReason::kPurged, taken.count());
   }
-  // Make the released messages ready before the reply, and set the timer for the reserved ones.
-  std::size_t budget = kMaxTakenMessages;
-  settler.end_backoff(lane, budget);
-  queues_.note_new_head(lane);
-  queues_.note_memory(lane);
+  if (purges && wanted.includes_running() && !sequences.empty()) {
+    const RangeSet cancelled = subscriptions_.cancel_deliveries(lane, sequences);
+    result.set_running(cancelled.count());
+    for (const auto& [first, last] : cancelled.ranges()) {
+      taken.add({first, last});
+      sequences.remove({first, last});
+    }
+  }
+  result.set_held(count_present(lane, std::move(sequences)));
+  return taken;
+}
+
+RangeSet MessageTaker::retry(Lane& lane, const RangeSet& sequences, v1::TakeMessagesOk& result) {
+  const RangeSet available = unreserved(lane, sequences);
+  RangeSet taken;
+  for (const auto& [first, last] : available.ranges()) {
+    for (const RetrySchedule::Part& part : lane.messages.backoffs().within({first, last})) {
+      if (part.until_ms <= clock_.wall_ms) continue;
+      lane.messages.schedule_retry(part.sequences, kElapsedBackoffMs);
+      taken.add(part.sequences);
+    }
+  }
+  result.set_in_backoff(taken.count());
+  result.set_held(sequences.count() - available.count());
   return taken;
 }
 
@@ -104,9 +144,22 @@ void MessageTaker::release(Lane& lane, std::uint64_t id) {
     // A purge or a newer value may have removed some of the messages.
     for (const RetrySchedule::Part& now : lane.messages.backoffs().within(before.sequences)) {
       if (now.until_ms == reservation.until_ms)
-        lane.messages.schedule_retry(now.sequences, std::max<std::int64_t>(before.until_ms, 1));
+        lane.messages.schedule_retry(now.sequences, std::max(before.until_ms, kElapsedBackoffMs));
     }
   }
+}
+
+RetrySchedule MessageTaker::reserved_in(const Lane& lane) const {
+  const QueueId id = lane.messages.id();
+  RetrySchedule reserved;
+  for (auto at = reservations_.lower_bound({id, 0});
+       at != reservations_.end() && at->first.first == id; ++at) {
+    const auto& [generation, until_ms, messages] = at->second;
+    if (until_ms <= clock_.wall_ms || generation != shards_.of(lane).transient_id) continue;
+    for (const RetrySchedule::Part& part : messages)
+      reserved.add(part.sequences, part.until_ms > clock_.wall_ms ? part.until_ms : 0);
+  }
+  return reserved;
 }
 
 RangeSet MessageTaker::unreserved(const Lane& lane, RangeSet sequences) const {
@@ -118,7 +171,11 @@ RangeSet MessageTaker::unreserved(const Lane& lane, RangeSet sequences) const {
   return sequences;
 }
 
-std::uint64_t MessageTaker::count_present(const Lane& lane, const RangeSet& sequences) const {
+std::uint64_t MessageTaker::count_present(const Lane& lane, RangeSet sequences) const {
+  if (sequences.empty()) return 0;
+  const NumberRange bounds{sequences.front().first, sequences.highest()};
+  for (const NumberRange& gone : ranges_within(lane.messages.replaced(), bounds))
+    sequences.remove(gone);
   std::uint64_t count = 0;
   for (const auto& [first, last] : sequences.ranges()) {
     for (NumberRange rest{first, last};

@@ -14,27 +14,7 @@ namespace {
 
 constexpr std::uint64_t kDefaultPageBytes = 1u << 20;
 constexpr std::uint64_t kMaxPageBytes = 8u << 20;
-/// Each message counts this many bytes toward the page size limit, on top of its header and body.
-constexpr std::uint64_t kPageBytesPerMessage = 64;
 constexpr int kLanesShift = BrowsePage::kLanesShift;
-
-/// Returns the messages for one page. Takes messages from the front of `runs` until their total
-/// size reaches `max_bytes`.
-std::vector<MessageRun> page_prefix(const std::vector<MessageRun>& runs, std::uint64_t max_bytes) {
-  std::vector<MessageRun> kept;
-  std::uint64_t bytes = 0;
-  for (const MessageRun& run : runs) {
-    std::uint32_t count = 0;
-    while (count < run.count && bytes < max_bytes) {
-      const std::uint32_t position = run.begin + count++;
-      bytes += kPageBytesPerMessage + run.batch->body_size(position) +
-               run.batch->header(position).size();
-    }
-    if (count > 0) kept.push_back(run.part(0, count));
-    if (count < run.count) break;
-  }
-  return kept;
-}
 
 /// Returns `runs` without expired messages, pending dead letters, and replaced messages whose
 /// removal has not committed yet.
@@ -68,6 +48,7 @@ void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const Queue& 
             Sequence{browse.after() & kBrowseSequenceMask},
             std::min(wanted, kMaxPageBytes),
             generation};
+  page.omits_bodies = browse.omits_bodies();
   if (browse.keys_case() != v1::Browse::KEYS_NOT_SET) return by_key_.on_browse(page, queue, browse);
   if (browse.delayed()) {
     page.delayed = true;
@@ -139,7 +120,7 @@ void QueueBrowse::read_memory(const Page& page, const Lane& lane) {
 
 void QueueBrowse::finish_page(Page page, const std::vector<MessageRun>& runs, Sequence through,
                               const LaneMessages& messages, const std::vector<Sequence>& corrupt) {
-  const std::vector<MessageRun> kept = page_prefix(runs, page.max_bytes);
+  const std::vector<MessageRun> kept = replies_.fitting(page, runs);
   // Report the position of the last message returned, so the client can resume from it.
   if (!kept.empty()) through = kept.back().last();
   // Corrupt messages after this page are counted on a later page.

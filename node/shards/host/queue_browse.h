@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "common/base/loop_time.h"
-#include "node/base/peer/peer_output.h"
 #include "node/queues/queue_table.h"
 #include "node/shards/damage_detector.h"
 #include "node/shards/host/key_browse.h"
@@ -19,13 +18,9 @@ namespace segue::node {
 class QueueBrowse {
  public:
   /// The references must outlive this object and its pending disk reads.
-  QueueBrowse(DamageDetector& damage, QueueTable& queues, KeyBrowse& by_key, PeerOutput& output,
+  QueueBrowse(DamageDetector& damage, QueueTable& queues, KeyBrowse& by_key, BrowseReplies& replies,
               const LoopTime& clock)
-      : damage_(damage),
-        queues_(queues),
-        by_key_(by_key),
-        replies_(queues, output),
-        clock_(clock) {}
+      : damage_(damage), queues_(queues), by_key_(by_key), replies_(replies), clock_(clock) {}
 
   /// `generation` is the Shard::transient_id of the queue's shard.
   void on_browse(PeerId peer, std::uint64_t request_id, const Queue& queue,
@@ -43,7 +38,7 @@ class QueueBrowse {
   DamageDetector& damage_;
   QueueTable& queues_;
   KeyBrowse& by_key_;
-  BrowseReplies replies_;
+  BrowseReplies& replies_;
   const LoopTime& clock_;
 };
 

@@ -27,7 +27,7 @@ class QueueRequests {
  public:
   /// The references must outlive this object.
   QueueRequests(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards,
-                QueueGets& gets, QueueBrowse& browse, const KeyScan& key_scan,
+                QueueGets& gets, QueueBrowse& browse, MessageTaker& taker, const KeyScan& key_scan,
                 OldestDelivery& oldest, ManualCollection& collection, UnusedQueues& unused,
                 IncrementalTaskQueue& tasks, PeerOutput& output, const LoopTime& clock)
       : disk_(disk),
@@ -35,14 +35,14 @@ class QueueRequests {
         shards_(shards),
         gets_(gets),
         browse_(browse),
+        taker_(taker),
         key_scan_(key_scan),
         oldest_(oldest),
         collection_(collection),
         unused_(unused),
         tasks_(tasks),
         output_(output),
-        clock_(clock),
-        taker_(disk, queues, shards, clock) {}
+        clock_(clock) {}
 
   void on_request(PeerId peer, const v1::QueueRequest& request);
   /// Sets the source of the effective settings shown in a queue's status. It must outlive this
@@ -71,6 +71,7 @@ class QueueRequests {
   ShardTable& shards_;
   QueueGets& gets_;
   QueueBrowse& browse_;
+  MessageTaker& taker_;
   const KeyScan& key_scan_;
   OldestDelivery& oldest_;
   ManualCollection& collection_;
@@ -78,7 +79,6 @@ class QueueRequests {
   IncrementalTaskQueue& tasks_;
   PeerOutput& output_;
   const LoopTime& clock_;
-  MessageTaker taker_;
   const PolicySource* policies_ = nullptr;
   TimePoint next_measurement_{};
   QueueSampler sampler_;

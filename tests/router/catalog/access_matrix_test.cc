@@ -60,6 +60,8 @@ constexpr AccessRow kAccessRows[] = {
     {"AF..R........", "cancel_delayed {queue: 'q'}"},
     {"AF..R........", "remove_message {queue: 'q'}"},
     {"AF..R........", "take_messages {queue: 'q'}"},
+    {"AF..R........", "take_messages {queue: 'q' action: ACTION_RETRY}"},
+    {"AF..R........", "cancel_job {queue: 'q'}"},
     {"AFCWRDONGMPI.", "check_publish {}"},
     {"AFCWRDONGMPI.", "check_access {list_users {}}"},
     {"AF..R........", "change_position {queue: 'q'}"},
