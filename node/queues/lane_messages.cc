@@ -164,6 +164,7 @@ void LaneMessages::apply_settle(NumberRange range, storage::MessageStore& disk) 
   Sets& sets = sets_.edit();
   if (!sets.removing.empty()) sets.removing.remove(range);
   if (!sets.dead.empty()) sets.dead.remove(range);
+  if (!sets.reserved.empty()) sets.reserved.remove(range);
   sets.backoff.erase(range);
 }
 
@@ -626,6 +627,10 @@ void LaneMessages::make_ready_at_back(NumberRange range) {
 void LaneMessages::on_requeued(NumberRange range) {
   set_ready(ready_ + range.count());
   if (sizes_ != nullptr) ready_bytes_ += window_.body_bytes(id_, range, *sizes_);
+  schedule_expiry_rescan(range);
+}
+
+void LaneMessages::schedule_expiry_rescan(NumberRange range) {
   if (!expiry_.may_expire()) return;
   if (window_.has_memory()) window_.edit_messages().schedule_expiry_rescan(range);
   expiry_.schedule_rescan(range);
@@ -634,6 +639,8 @@ void LaneMessages::on_requeued(NumberRange range) {
 void LaneMessages::schedule_retry(NumberRange range, std::int64_t until_ms) {
   if (until_ms > 0) {
     sets_.edit().backoff.add(range, until_ms);
+    sets_.edit().reserved.remove(range);
+    schedule_expiry_rescan(range);
   } else if (sets_.allocated()) {
     sets_.edit().backoff.erase(range);
   }
@@ -814,9 +821,26 @@ std::vector<RetrySchedule::Part> LaneMessages::withdraw_any(NumberRange range,
   return taken;
 }
 
+std::vector<NumberRange> LaneMessages::withdraw_backoffs(const std::vector<NumberRange>& found,
+                                                         std::int64_t reserved_until_ms) {
+  std::vector<NumberRange> taken;
+  if (in_backoff() == 0) return taken;
+  Sets& sets = sets_.edit();
+  for (const NumberRange& range : found) {
+    for (const auto& [sequences, until_ms] : sets.backoff.within(range)) {
+      if (until_ms <= reserved_until_ms && sets.reserved.contains(sequences.first)) continue;
+      sets.backoff.erase(sequences);
+      sets.removing.add(sequences);
+      taken.push_back(sequences);
+    }
+  }
+  return taken;
+}
+
 void LaneMessages::postpone_withdrawn(NumberRange range, std::int64_t until_ms) {
   sets_.edit().removing.remove(range);
   schedule_retry(range, until_ms);
+  sets_.edit().reserved.add(range);
 }
 
 bool LaneMessages::take_replaced(Sequence sequence) {
@@ -828,6 +852,17 @@ bool LaneMessages::take_replaced(Sequence sequence) {
   RangeSet& leaving = is_in_backoff ? sets.removing : sets.replaced;
   leaving.add(one);
   return is_in_backoff;
+}
+
+void LaneMessages::add_cancelled(NumberRange range) {
+  sets_.edit().replaced.add(range);
+  sets_.edit().cancelled.add(range);
+}
+
+void LaneMessages::end_replaced(NumberRange range) {
+  if (replaced().empty()) return;
+  sets_.edit().replaced.remove(range);
+  sets_.edit().cancelled.remove(range);
 }
 
 void LaneMessages::take_delayed(const std::vector<NumberRange>& ranges) {

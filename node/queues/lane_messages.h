@@ -295,16 +295,24 @@ class LaneMessages {
   /// ends of their backoffs, which are 0 for the ready ones.
   std::vector<RetrySchedule::Part> withdraw_any(NumberRange range,
                                                 const storage::MessageStore& disk);
-  /// Puts messages from withdraw_any() into a retry backoff instead of settling them.
+  /// Withdraws the messages of `found` that are in retry backoff, and returns their ranges. Skips
+  /// the reserved ones whose backoff ends by `reserved_until_ms`.
+  std::vector<NumberRange> withdraw_backoffs(const std::vector<NumberRange>& found,
+                                             std::int64_t reserved_until_ms);
+  /// Reserves messages from withdraw_any(): puts them into a retry backoff instead of settling
+  /// them.
   void postpone_withdrawn(NumberRange range, std::int64_t until_ms);
   /// Takes an unsettled message that a newer one replaces. Returns false if a consumer has it. It
   /// is then in replaced() until end_replaced().
   bool take_replaced(Sequence sequence);
-  /// Returns the unacknowledged messages that the log has removed, and that must not be requeued.
+  /// Adds unacknowledged messages to replaced() and cancelled().
+  void add_cancelled(NumberRange range);
+  /// Returns the unacknowledged messages that the log has removed, because they were replaced or
+  /// cancelled. They must not be requeued.
   const RangeSet& replaced() const { return sets_->replaced; }
-  void end_replaced(NumberRange range) {
-    if (!replaced().empty()) sets_.edit().replaced.remove(range);
-  }
+  /// Returns the part of replaced() that was cancelled on this node.
+  const RangeSet& cancelled() const { return sets_->cancelled; }
+  void end_replaced(NumberRange range);
   void take_expired(const MessageRun& run) { take_ready(run); }
   /// Marks delayed messages as no longer waiting, because they are due or were cancelled. Call only
   /// on the sub-queue that holds delayed messages.
@@ -350,7 +358,9 @@ class LaneMessages {
     RangeSet removing;  // undelivered messages whose removal is waiting to commit
     RangeSet dying;
     RangeSet replaced;
-    RangeSet unkeyed;  // see forget_keys()
+    RangeSet cancelled;  // a subset of `replaced`
+    RangeSet reserved;   // see postpone_withdrawn(); has meaning only for messages in `backoff`
+    RangeSet unkeyed;    // see forget_keys()
     DeadLetters dead;
     RetrySchedule backoff;
     DeferredMessages deferred;
@@ -406,6 +416,8 @@ class LaneMessages {
   std::optional<NumberRange> first_present(NumberRange range,
                                            const storage::MessageStore& disk) const;
   void on_requeued(NumberRange range);
+  /// Makes the next expiry scan visit messages that an earlier one may have had to leave.
+  void schedule_expiry_rescan(NumberRange range);
   LoadPlan plan_requeued_load(const RangeSet& wanted, NumberRange first) const;
   std::optional<LoadPlan> plan_gap_load(std::uint64_t window) const;
   /// Adds the loaded messages that are in `ready` to memory, and appends the missing ones to

@@ -63,7 +63,8 @@ struct Lane {
   Queue* as_queue() const { return priority_of_lane(messages.id()) == 0 ? parent : nullptr; }
   /// Returns the owning queue's settings, or the defaults while `parent` is null.
   const QueueSettings& queue_settings() const;
-  /// Returns how many of the message's deliveries count towards the delivery limit.
+  /// Returns how many of the message's deliveries count towards the delivery limit after a crash.
+  /// That includes RedeliveryTracker::shared_crash_count().
   std::uint32_t failed_deliveries(Sequence sequence) const;
   /// Returns the queue's name, which is empty until it is loaded from the catalog.
   std::string queue_name() const;

@@ -16,8 +16,9 @@ namespace segue::node {
 class SettlementBatch {
  public:
   /// Records that the messages in `range` were settled. If they were requeued with a delay,
-  /// `retry_at_ms` is the time at which they may be redelivered. For `is_exempt`, see QueueRanges.
-  void add(QueueId queue, NumberRange range, std::int64_t retry_at_ms = 0, bool is_exempt = false);
+  /// `retry_at_ms` is the time at which they may be redelivered.
+  void add(QueueId queue, NumberRange range, std::int64_t retry_at_ms = 0,
+           RequeueKind kind = RequeueKind::kFailure);
   bool empty() const { return queues_.empty(); }
   /// Empties the batch. Returns its contents in chunks of at most `max_ranges` ranges, so that each
   /// fits in a log record.
@@ -26,7 +27,7 @@ class SettlementBatch {
   void put_back(const std::vector<QueueRanges>& chunk);
 
  private:
-  std::map<std::tuple<QueueId, std::int64_t, bool>, std::vector<NumberRange>> queues_;
+  std::map<std::tuple<QueueId, std::int64_t, RequeueKind>, std::vector<NumberRange>> queues_;
 };
 
 }  // namespace segue::node

@@ -1,8 +1,11 @@
 #include "node/shards/shard_settler.h"
 
 #include <algorithm>
+#include <chrono>
 #include <functional>
 #include <utility>
+
+#include "common/proto_helpers/message_state.h"
 
 namespace segue::node {
 
@@ -56,6 +59,49 @@ std::optional<DeathCause> death_cause_of(RemovalReason reason) {
   }
 }
 
+RequeueKind kind_of(RequeueCause cause, const QueueSettings& settings) {
+  if (cause == RequeueCause::kSharedCrash || cause == RequeueCause::kSpared)
+    return RequeueKind::kSharedCrash;
+  if (cause == RequeueCause::kNacked && settings.exempts_nacks) return RequeueKind::kExempt;
+  return RequeueKind::kFailure;
+}
+
+/// Returns true if this requeue takes the message beyond the delivery limit. Crashes that it has
+/// shared with other messages count only towards the verdict on another crash.
+bool exceeds_limit(const Lane& lane, Sequence sequence, RequeueCause cause) {
+  const auto& limit = lane.queue_settings().delivery_limit;
+  const RequeueKind kind = kind_of(cause, lane.queue_settings());
+  if (!limit || cause == RequeueCause::kSpared || kind == RequeueKind::kExempt) return false;
+  std::uint32_t failed = lane.failed_deliveries(sequence);
+  if (kind == RequeueKind::kFailure)
+    failed -= lane.messages.redeliveries().shared_crash_count(sequence);
+  return failed >= *limit;
+}
+
+/// Returns the deliveries that ShardSettler::cancel_unacked() has counted. A shard move carries
+/// only replaced(), all of which were cancelled unless the queue is a last-value queue.
+const RangeSet& cancelled_in(const Lane& lane) {
+  return lane.last_values ? lane.messages.cancelled() : lane.messages.replaced();
+}
+
+/// Passes the parts of `sequences` that are in `set` to `inside`, and the others to `outside`.
+/// Returns false and does nothing if no part is in `set`.
+template <typename Inside, typename Outside>
+bool split(NumberRange sequences, const RangeSet& set, const Inside& inside,
+           const Outside& outside) {
+  std::uint64_t at = sequences.first;
+  for (NumberRange part;
+       at <= sequences.last && set.find_from(at, &part) && part.first <= sequences.last;
+       at = part.last + 1) {
+    part = {std::max(part.first, at), std::min(part.last, sequences.last)};
+    if (part.first > at) outside(NumberRange{at, part.first - 1});
+    inside(part);
+  }
+  if (at == sequences.first) return false;
+  if (at <= sequences.last) outside(NumberRange{at, sequences.last});
+  return true;
+}
+
 }  // namespace
 
 bool ShardSettler::has_unflushed() const {
@@ -64,27 +110,29 @@ bool ShardSettler::has_unflushed() const {
 
 template <typename Handle>
 bool ShardSettler::split_at_replaced(Lane& lane, NumberRange sequences, const Handle& handle) {
-  std::uint64_t at = sequences.first;
-  for (NumberRange gone; at <= sequences.last && lane.messages.replaced().find_from(at, &gone) &&
-                         gone.first <= sequences.last;
-       at = gone.last + 1) {
-    gone = {std::max(gone.first, at), std::min(gone.last, sequences.last)};
-    if (gone.first > at) handle(NumberRange{at, gone.first - 1});
-    remove(lane, gone, RemovalReason::kReplaced);
-  }
-  if (at == sequences.first) return false;
-  if (at <= sequences.last) handle(NumberRange{at, sequences.last});
-  return true;
+  const auto discard = [&](NumberRange part) {
+    lane.messages.stats().settled += part.count();
+    remove(lane, part, RemovalReason::kReplaced);
+  };
+  return split(sequences, lane.messages.replaced(), discard, handle);
 }
 
 void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reason) {
-  if (lane.last_values) {
-    const auto remove_part = [&](NumberRange part) { remove(lane, part, reason); };
-    if (reason == RemovalReason::kRejected && split_at_replaced(lane, sequences, remove_part))
+  if (!lane.messages.replaced().empty()) {
+    const auto remove_as = [&](RemovalReason other) {
+      return [this, &lane, other](NumberRange part) { remove(lane, part, other); };
+    };
+    if (reason != RemovalReason::kCancelled &&
+        split(sequences, cancelled_in(lane), remove_as(RemovalReason::kCancelled),
+              remove_as(reason)))
+      return;
+    if (reason == RemovalReason::kRejected &&
+        split(sequences, lane.messages.replaced(), remove_as(RemovalReason::kReplaced),
+              remove_as(reason)))
       return;
     lane.messages.end_replaced(sequences);
-    if (lane.last_values->erase(sequences)) context_.queues.note_index_work(lane);
   }
+  if (lane.last_values && lane.last_values->erase(sequences)) context_.queues.note_index_work(lane);
   // A message group stays with one consumer while it has unacknowledged messages. If this removal
   // frees a group, schedule delivery so that another consumer can take it.
   if (lane.groups) {
@@ -101,7 +149,7 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
     tracer.on_discarded(lane, sequences, DiscardReason::kPurged, clock.wall_ms);
   } else if (reason == RemovalReason::kForwarded) {
     tracer.on_event(lane, sequences, v1::TraceEvent::KIND_UNSPECIFIED, "", clock.wall_ms);
-  } else {
+  } else if (reason != RemovalReason::kCancelled) {
     const auto cause = death_cause_of(reason);
     if (cause && lane.queue_settings().dead_letters != nullptr) {
       activity.count_dead_lettered(lane, cause->counted, sequences.count(), clock.now);
@@ -173,7 +221,22 @@ void ShardSettler::replace(Lane& lane, Sequence sequence) {
   context_.queues.note_memory(lane);
 }
 
+void ShardSettler::cancel_unacked(Lane& lane, NumberRange sequences) {
+  lane.messages.add_cancelled(sequences);
+  if (lane.last_values && lane.last_values->erase(sequences)) context_.queues.note_index_work(lane);
+  count_dropped(lane, DiscardReason::kPurged, sequences.count());
+  context_.queues.tracer().on_discarded(lane, sequences, DiscardReason::kPurged,
+                                        context_.clock.wall_ms);
+  // A shard move can carry a delivery only if the log knows its sequence number. If the log is
+  // full, such a move forgets the deliveries instead.
+  if (lane.messages.unlogged_from().value <= sequences.last) static_cast<void>(unlogged_.log_all());
+  log_removal(lane, sequences, /*may_wait=*/false);
+  context_.queues.note_memory(lane);
+}
+
 void ShardSettler::count_dropped(const Lane& lane, DiscardReason reason, std::uint64_t messages) {
+  if (reason == DiscardReason::kQueueDeleted)
+    lane.parent->each_lane([&](const Lane& one) { messages -= cancelled_in(one).count(); });
   if (messages == 0) return;
   context_.queues.activity().count_dropped(lane, reason, messages, context_.clock.now);
   switch (reason) {
@@ -271,9 +334,13 @@ void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
   if (found.empty() || lane.awaits_index()) return;
   // Delivery may have stopped at the limit on deferred ranges.
   if (lane.messages.deferred().awaited()) wake(lane);
-  for (const NumberRange& range : lane.messages.withdraw(found)) {
-    remove(lane, range, RemovalReason::kExpired);
-  }
+  // A reserved message is being copied to another queue, so it must not become a dead letter too.
+  const std::int64_t reserved_until_ms =
+      context_.clock.wall_ms + std::chrono::milliseconds(kReservationTime).count();
+  std::vector<NumberRange> expired = lane.messages.withdraw(found);
+  expired.append_range(lane.messages.withdraw_backoffs(found, reserved_until_ms));
+  std::ranges::sort(expired, {}, &NumberRange::first);
+  for (const NumberRange& range : expired) remove(lane, range, RemovalReason::kExpired);
   // Move the lane's cursor past the expired messages. Otherwise, a reader could still get them from
   // the stream cache.
   if (lane.queue_settings().kind.is_stream()) (void)lane.messages.seek_head(context_.disk);
@@ -283,8 +350,7 @@ void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
 void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms,
                            RequeueCause cause) {
   const auto requeue_part = [&](NumberRange part) { requeue(lane, part, backoff_ms, cause); };
-  if (lane.last_values && split_at_replaced(lane, sequences, requeue_part)) return;
-  const auto& limit = lane.queue_settings().delivery_limit;
+  if (split_at_replaced(lane, sequences, requeue_part)) return;
   const RetryBackoff& own = *lane.queue_settings().retry;
   const RetryBackoff& retry =
       cause == RequeueCause::kWorkerFailed && !own.any() ? kWorkerBackoff : own;
@@ -293,29 +359,30 @@ void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backo
   const bool at_back = (cause == RequeueCause::kRequested || cause == RequeueCause::kNacked) &&
                        lane.queue_settings().requeues_at_back &&
                        lane.messages.ranges_at_back() < context_.memory.shares().max_ranges();
-  if (!limit && !backs_off) return requeue_range(lane, sequences, backoff_ms, at_back);
-  const bool is_exempt = cause == RequeueCause::kNacked && lane.queue_settings().exempts_nacks;
-  const auto counts_at = [&](std::uint64_t sequence) {
-    return std::pair(lane.messages.redeliveries().delivery_count(Sequence{sequence}),
-                     lane.failed_deliveries(Sequence{sequence}));
+  const RequeueKind kind = kind_of(cause, lane.queue_settings());
+  if (!lane.queue_settings().delivery_limit && !backs_off)
+    return requeue_range(lane, sequences, backoff_ms, at_back, kind);
+  const auto outcome_at = [&](std::uint64_t sequence) {
+    return std::pair(exceeds_limit(lane, Sequence{sequence}, cause),
+                     lane.messages.redeliveries().own_attempts(Sequence{sequence}));
   };
   for (std::uint64_t at = sequences.first; at <= sequences.last;) {
-    const auto [count, failed] = counts_at(at);
+    const auto [is_last, attempts] = outcome_at(at);
     std::uint64_t end = at + 1;
-    while (end <= sequences.last && counts_at(end) == std::pair(count, failed)) ++end;
-    if (limit && failed >= *limit && cause != RequeueCause::kSpared && !is_exempt) {
+    while (end <= sequences.last && outcome_at(end) == std::pair(is_last, attempts)) ++end;
+    if (is_last) {
       lane.messages.stats().settled += end - at;
       remove(lane, {at, end - 1}, RemovalReason::kDeliveryLimit);
     } else {
-      requeue_range(lane, {at, end - 1}, backs_off ? retry.backoff_ms(count) : backoff_ms, at_back,
-                    is_exempt);
+      requeue_range(lane, {at, end - 1}, backs_off ? retry.backoff_ms(attempts) : backoff_ms,
+                    at_back, kind);
     }
     at = end;
   }
 }
 
 void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms,
-                                 bool at_back, bool is_exempt) {
+                                 bool at_back, RequeueKind kind) {
   context_.queues.tracer().on_event(lane, sequences, v1::TraceEvent::KIND_REQUEUE,
                                     backoff_ms > 0 ? "with a backoff" : "", context_.clock.wall_ms);
   // If the log is too full for the unlogged messages, only their delivery count is at risk.
@@ -323,15 +390,12 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
                       (sequences.last < lane.messages.unlogged_from().value || unlogged_.log_all());
   std::int64_t until_ms = 0;
   if (logged) {
-    lane.messages.redeliveries().propose_requeue(sequences, is_exempt);
+    lane.messages.redeliveries().propose_requeue(sequences, kind);
   } else {
-    lane.messages.redeliveries().apply_requeue(sequences, is_exempt);
+    lane.messages.redeliveries().apply_requeue(sequences, kind);
   }
   if (backoff_ms > 0) {
-    until_ms = round_up(context_.clock.wall_ms + backoff_ms);
-    lane.messages.schedule_retry(sequences, until_ms);
-    context_.queues.note_backoff(lane);
-    if (lane.groups) lane.groups->on_backoff(sequences);
+    until_ms = begin_backoff(lane, sequences, backoff_ms);
   } else {
     if (at_back) {
       lane.messages.make_ready_at_back(sequences);
@@ -341,23 +405,42 @@ void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t
     on_requeued(lane, {&sequences, 1});
   }
   if (!logged) return;
-  requeues_.add(lane.messages.id(), sequences, until_ms, is_exempt);
+  requeues_.add(lane.messages.id(), sequences, until_ms, kind);
   schedule_flush();
 }
 
-void ShardSettler::release(Lane& lane, NumberRange sequences) {
-  const auto release_part = [&](NumberRange part) { release(lane, part); };
-  if (lane.last_values && split_at_replaced(lane, sequences, release_part)) return;
+void ShardSettler::release(Lane& lane, NumberRange sequences, std::int64_t delay_ms) {
+  const auto release_part = [&](NumberRange part) { release(lane, part, delay_ms); };
+  if (split_at_replaced(lane, sequences, release_part)) return;
   context_.queues.tracer().on_event(lane, sequences, v1::TraceEvent::KIND_REQUEUE, "released",
                                     context_.clock.wall_ms);
+  if (delay_ms > 0) {
+    begin_backoff(lane, sequences, delay_ms);
+    return;
+  }
   lane.messages.make_ready(sequences);
   on_requeued(lane, {&sequences, 1});
+}
+
+std::int64_t ShardSettler::begin_backoff(Lane& lane, NumberRange sequences,
+                                         std::int64_t backoff_ms) {
+  const std::int64_t until_ms = round_up(context_.clock.wall_ms + backoff_ms);
+  lane.messages.schedule_retry(sequences, until_ms);
+  note_backoffs(lane);
+  if (lane.groups) lane.groups->on_backoff(sequences);
+  return until_ms;
 }
 
 void ShardSettler::end_backoff(Lane& lane, std::size_t& budget) {
   const std::vector<NumberRange> ended = lane.messages.end_backoff(context_.clock.wall_ms, budget);
   if (!ended.empty()) on_requeued(lane, ended);
+  note_backoffs(lane);
+}
+
+void ShardSettler::note_backoffs(Lane& lane) {
+  if (lane.messages.in_backoff() == 0) return;
   context_.queues.note_backoff(lane);
+  context_.queues.note_expiring(lane, context_.clock.wall_ms);
 }
 
 void ShardSettler::on_requeued(Lane& lane, std::span<const NumberRange> ranges) {

@@ -23,6 +23,7 @@ enum class RemovalReason : std::uint8_t {
   kMaxlen,
   kDeliveryLimit,
   kReplaced,
+  kCancelled,  // the delivery of a message that cancel_unacked() has removed and counted has ended
   kForwarded,  // the message's dead-lettering finished: all target queues, if any, confirmed it
 };
 
@@ -32,6 +33,7 @@ enum class RequeueCause : std::uint8_t {
   kNacked,        // likewise, with basic.nack; see QueueSettings::exempts_nacks
   kWorkerFailed,  // likewise, by a pool of workers, which needs a backoff so that it cannot spin
   kAbandoned,     // the application has not asked for it, so the messages keep their positions
+  kSharedCrash,   // likewise, after a crash that another message may have caused
   kSpared,        // likewise, but the delivery limit does not apply
 };
 
@@ -50,7 +52,8 @@ class ShardSettler {
   /// do after a rejection, on expiry, and when the length or delivery limit is exceeded.
   void remove(Lane& lane, NumberRange sequences, RemovalReason reason);
   /// Counts dropped messages, and logs them unless a client knows about the drop. remove() does
-  /// this itself, except for kPurged and kForwarded.
+  /// this itself, except for kPurged and kForwarded. For kQueueDeleted, `messages` must include the
+  /// queue's unacknowledged messages, of which the cancelled ones are not counted again.
   void count_dropped(const Lane& lane, DiscardReason reason, std::uint64_t messages);
   /// Returns the next messages to deliver, after removing any expired messages at the queue's head.
   /// If there are very many of those, returns kExpired and schedules another delivery. Passes
@@ -60,21 +63,25 @@ class ShardSettler {
   /// or skipped because their message group was busy. If they have expired, removes them and
   /// returns kEmpty.
   LaneMessages::Next next_at(Lane& lane, Sequence sequence, std::uint32_t max_count);
-  /// Removes the expired messages listed in `found`, but only if they are ready for delivery.
+  /// Removes the expired messages listed in `found`, but only if they are ready or in backoff.
   void expire(Lane& lane, const std::vector<NumberRange>& found);
   /// Adds a ready message, which is at `position` in the batch of `keys`, to the index of a
   /// last-value queue. Removes the message that it replaces. Call in the order of the sequences.
   void index_value(Lane& lane, Sequence sequence, BatchKeys& keys, std::uint32_t position);
   /// Removes the messages in `sequences` that are still delayed. Returns how many were removed.
   std::uint64_t cancel_delayed(Lane& lane, NumberRange sequences);
+  /// Logs the removal of unacknowledged messages, and counts them as purged. The consumer keeps the
+  /// deliveries and their message groups until it settles them or they time out, which then has no
+  /// other effect. Requires that none of them is in LaneMessages::replaced().
+  void cancel_unacked(Lane& lane, NumberRange sequences);
 
   /// Requeues delivered messages and increments their delivery counts. Removes those over the
   /// delivery limit. The others become ready after `backoff_ms`. If `backoff_ms` is 0, the queue's
   /// retry backoff applies.
   void requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms, RequeueCause cause);
-  /// Requeues delivered messages immediately. Does not increment their delivery counts or write a
-  /// log record.
-  void release(Lane& lane, NumberRange sequences);
+  /// Requeues delivered messages, which wait as in a retry backoff for `delay_ms`. Does not
+  /// increment their delivery counts or write a log record, so a restart may end the delay early.
+  void release(Lane& lane, NumberRange sequences, std::int64_t delay_ms = 0);
   /// Makes requeued messages ready again once their backoff has elapsed. Handles at most `budget`
   /// ranges of messages, and subtracts the number handled from `budget`. Sets the next timer.
   void end_backoff(Lane& lane, std::size_t& budget);
@@ -114,13 +121,17 @@ class ShardSettler {
   /// With `may_wait`, the removal waits briefly to share a write. See ShardContext::ack_delay.
   void log_removal(Lane& lane, NumberRange sequences, bool may_wait);
   void replace(Lane& lane, Sequence sequence);
-  /// Discards the returned deliveries in `sequences` that were replaced, and passes the other
-  /// ranges to `handle`. Returns false and does nothing if none was replaced.
+  /// Discards the returned deliveries in `sequences` that were replaced or cancelled, and passes
+  /// the other ranges to `handle`. Returns false and does nothing if there are none of the former.
   template <typename Handle>
   bool split_at_replaced(Lane& lane, NumberRange sequences, const Handle& handle);
   void dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason);
   void requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms, bool at_back,
-                     bool is_exempt = false);
+                     RequeueKind kind);
+  /// Puts returned messages into a backoff, and returns the time at which it ends.
+  std::int64_t begin_backoff(Lane& lane, NumberRange sequences, std::int64_t backoff_ms);
+  /// Sets the timers for the end of the lane's backoffs, and for the expiry of their messages.
+  void note_backoffs(Lane& lane);
   void on_requeued(Lane& lane, std::span<const NumberRange> ranges);
   void schedule_flush(Duration delay = {});
   template <typename Command>

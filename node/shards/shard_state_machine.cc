@@ -88,7 +88,8 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   }
   for (const v1::QueueState& saved : state.queues()) {
     if (saved.next_sequence() == 0) return bad_state(id_, "a queue's next sequence is 0");
-    for (const auto* counts : {&saved.delivery_counts(), &saved.exempt_counts()}) {
+    for (const auto* counts :
+         {&saved.delivery_counts(), &saved.exempt_counts(), &saved.shared_crash_counts()}) {
       for (const v1::CountedRange& range : *counts) {
         if (range.first() > range.last()) {
           return bad_state_range(id_, "delivery count", range.first(), range.last());
@@ -401,7 +402,8 @@ void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, Queu
   if (lane.schedule) return context_.queues.note_delay(lane);
   if (settings.ttl_ms) messages.expiry().set_initial_ttl(*settings.ttl_ms);
   if (settings.kind.is_stream()) messages.expiry().set_max_age(settings.max_age_ms);
-  if (messages.ready() > 0) context_.queues.note_expiring(lane, context_.clock.wall_ms);
+  if (messages.ready() + messages.in_backoff() > 0)
+    context_.queues.note_expiring(lane, context_.clock.wall_ms);
   messages.track_ready_bytes(&context_.disk);
   define_groups(lane);
 }
@@ -602,11 +604,11 @@ void ShardStateMachine::apply(const RequeueCommand& command) {
     Lane* lane = find_lane(part.queue);
     if (lane == nullptr) continue;
     for (const NumberRange& range : part.sequences) {
-      lane->messages.redeliveries().apply_requeue(range, part.is_exempt);
+      lane->messages.redeliveries().apply_requeue(range, part.kind);
       if (following()) {
         lane->messages.schedule_retry(range, part.retry_at_ms);
       } else {
-        lane->messages.redeliveries().end_proposed_requeue(range, part.is_exempt);
+        lane->messages.redeliveries().end_proposed_requeue(range, part.kind);
       }
     }
     context_.queues.note_memory(*lane);

@@ -144,7 +144,7 @@ class Model {
   Handle& hold(ModelQueue& queue, ModelMessage message, int session);
   void dead_letter(ModelQueue& queue, ModelMessage message, const char* reason);
   /// Requeues a delivery. A positive `delay`, in milliseconds, overrides the queue's retry backoff.
-  void requeue(Handle& handle, bool counts, int delay = 0);
+  void requeue(Handle& handle, bool counts, int delay = 0, std::ptrdiff_t held_at_close = 0);
   ModelQueue* queue_of(const Handle& handle);
   ModelConsumer* consumer_of(const Handle& handle);
   /// Returns true if the last operation's outcome depends on the order of concurrent events.

@@ -190,19 +190,25 @@ ModelConsumer* Model::consumer_of(const Handle& handle) {
 
 // Returns a delivery to its queue, applying the delivery limit and the retry backoff (semantics
 // rules 20, 27 and 31). If `counts` is false, the delivery count stays unchanged.
-void Model::requeue(Handle& handle, bool counts, int delay) {
+// `held_at_close` is the number of deliveries of a consumer's session that has ended, or else 0.
+void Model::requeue(Handle& handle, bool counts, int delay, std::ptrdiff_t held_at_close) {
   ModelQueue& queue = *queue_of(handle);
   ModelMessage message = handle.message;
   message.seen.redelivered = Flag::kYes;
   if (counts) message.seen.delivery_count = *message.seen.delivery_count + 1;
   ++events_[queue.declared.name].requeued;
   const auto limit = queue.number("x-delivery-limit");
-  if (counts && limit && *message.seen.delivery_count > *limit) {
+  const std::uint32_t attempts = *message.seen.delivery_count - message.shared_crashes;
+  const std::uint32_t judged = held_at_close > 0 ? *message.seen.delivery_count : attempts;
+  if (counts && held_at_close > 1) ++message.shared_crashes;
+  if (counts && limit && judged > *limit) {
+    // The node may spare a message that was not alone, and requeue it after a scattered delay.
+    if (held_at_close > 1 && *limit > 0) nondeterministic_ = true;
     return dead_letter(queue, std::move(message), "delivery_limit");
   }
   if (bug_ == InjectedBug::kRequeuedGoLast) message.position = queue.next_position++;
   const bool backs_off = counts && bug_ != InjectedBug::kRetriesSkipBackoff;
-  const std::int64_t backoff_ms = delay > 0 ? delay : queue.back_off(*message.seen.delivery_count);
+  const std::int64_t backoff_ms = delay > 0 ? delay : queue.back_off(attempts);
   if (!backs_off || backoff_ms == 0) return queue.put(std::move(message));
   message.due = backoff_ms < kInfiniteDelayMs;
   queue.backing_off.push_back(std::move(message));
@@ -216,15 +222,21 @@ void Model::dead_letter(ModelQueue& queue, ModelMessage message, const char* rea
   queue.letters[lane].push_back({std::move(message), reason});
 }
 
-// Dead-letters the ready messages whose TTL is 0 (semantics rule 25). Returns true if any expired.
+// Dead-letters the messages whose TTL is 0 (semantics rule 25). Returns true if any expired.
 bool Model::expire(ModelQueue& queue) {
+  const std::size_t from_backoff =
+      std::erase_if(queue.backing_off, [&](const ModelMessage& message) {
+        if (message.due || !ModelQueue::expires_at_once(message)) return false;
+        dead_letter(queue, message, "expired");
+        return true;
+      });
   std::vector<ModelMessage> expired;
   std::erase_if(queue.ready, [&](const ModelMessage& message) {
     if (!ModelQueue::expires_at_once(message)) return false;
     expired.push_back(message);
     return true;
   });
-  if (expired.empty()) return false;
+  if (expired.empty()) return from_backoff > 0;
   ModelQueue before = queue;
   for (const ModelMessage& message : expired) before.put(message);
   // Expiry races with the length limit, so the dropped message and the reason are unspecified.
@@ -320,10 +332,15 @@ void Model::end_session(int session) {
   }
   // An orderly close counts only for gets, and for each consumer's oldest delivery (rule 20).
   std::set<std::uint64_t> counted;
+  const auto held = std::ranges::count_if(handles_, [&](const Handle& handle) {
+    return handle.session == session && handle.state == Handle::State::kOpen;
+  });
   for (Handle& handle : handles_) {
     if (handle.session != session || handle.state == Handle::State::kVoid) continue;
-    if (handle.state == Handle::State::kOpen)
-      requeue(handle, !handle.consumer || counted.insert(*handle.consumer).second);
+    if (handle.state == Handle::State::kOpen) {
+      const bool counts = !handle.consumer || counted.insert(*handle.consumer).second;
+      requeue(handle, counts, 0, handle.consumer ? held : 0);
+    }
     handle.state = Handle::State::kVoid;
   }
   for (const std::string& name : gone) delete_queue(name);

@@ -26,6 +26,8 @@ struct ModelMessage {
   bool due = false;
   /// Whether the queue's TTL was 0 when the message was enqueued.
   bool zero_ttl = false;
+  /// How many of the counted deliveries ended with a session that held other messages too.
+  std::uint32_t shared_crashes = 0;
   /// Ids of the queues that have dead-lettered the message since it was published or rejected.
   std::set<std::uint64_t> died_in{};
 };

@@ -2,25 +2,35 @@
 
 namespace segue::node {
 
-void RedeliveryTracker::apply_requeue(NumberRange range, bool is_exempt) {
-  counts_.edit().applied.increment(range);
-  if (is_exempt) counts_.edit().applied_exempt.increment(range);
+void RedeliveryTracker::Requeues::increment(NumberRange range, RequeueKind kind) {
+  all.increment(range);
+  if (kind == RequeueKind::kExempt) exempt.increment(range);
+  if (kind == RequeueKind::kSharedCrash) shared_crashes.increment(range);
 }
 
-void RedeliveryTracker::propose_requeue(NumberRange range, bool is_exempt) {
-  counts_.edit().proposed.increment(range);
-  if (is_exempt) counts_.edit().proposed_exempt.increment(range);
+void RedeliveryTracker::Requeues::decrement(NumberRange range, RequeueKind kind) {
+  all.decrement(range);
+  if (kind == RequeueKind::kExempt) exempt.decrement(range);
+  if (kind == RequeueKind::kSharedCrash) shared_crashes.decrement(range);
 }
 
-void RedeliveryTracker::end_proposed_requeue(NumberRange range, bool is_exempt) {
-  counts_.edit().proposed.decrement(range);
-  if (is_exempt) counts_.edit().proposed_exempt.decrement(range);
+void RedeliveryTracker::apply_requeue(NumberRange range, RequeueKind kind) {
+  counts_.edit().applied.increment(range, kind);
+}
+
+void RedeliveryTracker::propose_requeue(NumberRange range, RequeueKind kind) {
+  counts_.edit().proposed.increment(range, kind);
+}
+
+void RedeliveryTracker::end_proposed_requeue(NumberRange range, RequeueKind kind) {
+  counts_.edit().proposed.decrement(range, kind);
 }
 
 void RedeliveryTracker::erase(NumberRange range) {
   if (!counts_.allocated()) return;
-  counts_.edit().applied.erase(range);
-  counts_.edit().applied_exempt.erase(range);
+  counts_.edit().applied.all.erase(range);
+  counts_.edit().applied.exempt.erase(range);
+  counts_.edit().applied.shared_crashes.erase(range);
   counts_.edit().retried.erase(range);
   counts_.edit().released.remove(range);
   counts_.edit().suspects.remove(range);
@@ -32,7 +42,7 @@ bool RedeliveryTracker::any_redelivered(const MessageRun& run) const {
   const NumberRange range{run.first.value, run.last().value};
   if (!counts_.allocated()) return false;
   NumberRange released;
-  return counts_->applied.any_in(range) || counts_->proposed.any_in(range) ||
+  return counts_->applied.all.any_in(range) || counts_->proposed.all.any_in(range) ||
          (counts_->released.find_from(range.first, &released) && released.first <= range.last);
 }
 
@@ -43,11 +53,16 @@ bool RedeliveryTracker::redelivered(Sequence sequence) const {
 
 std::uint32_t RedeliveryTracker::delivery_count(Sequence sequence) const {
   if (!counts_.allocated()) return 0;
-  return counts_->applied.of(sequence.value) + counts_->proposed.of(sequence.value);
+  return counts_->applied.all.of(sequence.value) + counts_->proposed.all.of(sequence.value);
 }
 
 std::uint32_t RedeliveryTracker::exempt_count(Sequence sequence) const {
-  return counts_->applied_exempt.of(sequence.value) + counts_->proposed_exempt.of(sequence.value);
+  return counts_->applied.exempt.of(sequence.value) + counts_->proposed.exempt.of(sequence.value);
+}
+
+std::uint32_t RedeliveryTracker::shared_crash_count(Sequence sequence) const {
+  return counts_->applied.shared_crashes.of(sequence.value) +
+         counts_->proposed.shared_crashes.of(sequence.value);
 }
 
 void RedeliveryTracker::save(v1::QueueState& state, Sequence committed) const {
@@ -61,17 +76,21 @@ void RedeliveryTracker::save(v1::QueueState& state, Sequence committed) const {
       range.set_count(span.count);
     }
   };
-  save_counts(counts_->applied, *state.mutable_delivery_counts());
-  save_counts(counts_->applied_exempt, *state.mutable_exempt_counts());
+  save_counts(counts_->applied.all, *state.mutable_delivery_counts());
+  save_counts(counts_->applied.exempt, *state.mutable_exempt_counts());
+  save_counts(counts_->applied.shared_crashes, *state.mutable_shared_crash_counts());
 }
 
 void RedeliveryTracker::restore(const v1::QueueState& state) {
   raise_watermark(Sequence{state.delivery_watermark()});
   for (const v1::CountedRange& range : state.delivery_counts()) {
-    counts_.edit().applied.set({range.first(), range.last()}, range.count());
+    counts_.edit().applied.all.set({range.first(), range.last()}, range.count());
   }
   for (const v1::CountedRange& range : state.exempt_counts()) {
-    counts_.edit().applied_exempt.set({range.first(), range.last()}, range.count());
+    counts_.edit().applied.exempt.set({range.first(), range.last()}, range.count());
+  }
+  for (const v1::CountedRange& range : state.shared_crash_counts()) {
+    counts_.edit().applied.shared_crashes.set({range.first(), range.last()}, range.count());
   }
 }
 

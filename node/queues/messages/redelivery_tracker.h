@@ -8,6 +8,7 @@
 #include "common/messages/message_batch.h"
 #include "node/queues/messages/delivery_counts.h"
 #include "node/queues/messages/lazy.h"
+#include "node/queues/messages/requeue_kind.h"
 #include "segue/v1/shard_handover.pb.h"
 #include "segue/v1/shard_state.pb.h"
 
@@ -29,15 +30,14 @@ class RedeliveryTracker {
   /// redelivered.
   void finish_replay() { recovered_watermark_ = watermark_; }
 
-  /// Counts one delivery that ended without an acknowledgement. With `is_exempt`, it does not count
-  /// towards the default delivery limit.
-  void apply_requeue(NumberRange range, bool is_exempt = false);
+  /// Counts one delivery that ended without an acknowledgement.
+  void apply_requeue(NumberRange range, RequeueKind kind = RequeueKind::kFailure);
   /// Increments the messages' delivery counts while their requeue is still uncommitted in the WAL.
   /// end_proposed_requeue() undoes this temporary increment.
-  void propose_requeue(NumberRange range, bool is_exempt = false);
-  void end_proposed_requeue(NumberRange range, bool is_exempt = false);
+  void propose_requeue(NumberRange range, RequeueKind kind = RequeueKind::kFailure);
+  void end_proposed_requeue(NumberRange range, RequeueKind kind = RequeueKind::kFailure);
   void forget_proposed() {
-    if (counts_.allocated()) counts_.edit().proposed = counts_.edit().proposed_exempt = {};
+    if (counts_.allocated()) counts_.edit().proposed = {};
   }
   /// Flags the messages as redelivered, but leaves their delivery counts unchanged.
   void on_released(NumberRange range) { counts_.edit().released.add(range); }
@@ -60,8 +60,15 @@ class RedeliveryTracker {
   std::uint32_t delivery_count(Sequence sequence) const;
   /// Returns how many of those do not count towards the default delivery limit.
   std::uint32_t exempt_count(Sequence sequence) const;
+  /// Returns how many of those ended with a crash that another message may have caused.
+  std::uint32_t shared_crash_count(Sequence sequence) const;
   /// Returns how many of those ended with OUTCOME_RETRY.
   std::uint32_t retry_count(Sequence sequence) const { return counts_->retried.of(sequence.value); }
+
+  /// Returns the number of earlier attempts on which the message's retry backoff depends.
+  std::uint32_t own_attempts(Sequence sequence) const {
+    return delivery_count(sequence) - shared_crash_count(sequence);
+  }
 
   /// Saves the state of the messages through `committed`.
   void save(v1::QueueState& state, Sequence committed) const;
@@ -74,18 +81,24 @@ class RedeliveryTracker {
   bool has_memory() const { return counts_.allocated(); }
 
  private:
+  struct Requeues {
+    DeliveryCounts all;
+    DeliveryCounts exempt;          // a part of `all`
+    DeliveryCounts shared_crashes;  // another part of `all`
+
+    void increment(NumberRange range, RequeueKind kind);
+    void decrement(NumberRange range, RequeueKind kind);
+  };
   struct Counts {
-    DeliveryCounts applied;
-    DeliveryCounts proposed;
-    DeliveryCounts applied_exempt;  // these two are parts of the two above
-    DeliveryCounts proposed_exempt;
+    Requeues applied;
+    Requeues proposed;
     DeliveryCounts retried;
     RangeSet released;
     RangeSet suspects;
     RangeSet accused;  // a subset of `suspects`
 
     bool empty() const {
-      return applied.empty() && proposed.empty() && retried.empty() && released.empty() &&
+      return applied.all.empty() && proposed.all.empty() && retried.empty() && released.empty() &&
              suspects.empty();
     }
   };

@@ -35,6 +35,7 @@ CrashVerdict::CrashVerdict(QueueTable& queues, const Unacked& held, const v1::Cr
   }
   for (const Unacked::Numbered& found : held.find({crash.culprit(), crash.culprit()}))
     culprit_ = {found.queue, found.first};
+  if (crash.was_alone()) alone_ = culprit_;
   for (const auto& [id, sequence] : {culprit_, oldest_}) {
     Lane* const lane = queues.find(id);
     if (lane == nullptr || !accuses(*lane, sequence)) continue;
@@ -55,9 +56,13 @@ bool CrashVerdict::accuses(const Lane& lane, Sequence sequence) const {
 }
 
 void CrashVerdict::requeue(ShardSettler& settler, Lane& lane, NumberRange sequences) {
+  // A crash without neighbours is the message's own failure. A guilty message is judged by all.
+  const bool is_own = sequences.count() == 1 && guilty_ == Message() &&
+                      alone_ == Message(lane.messages.id(), Sequence{sequences.first});
+  const RequeueCause cause = is_own ? RequeueCause::kAbandoned : RequeueCause::kSharedCrash;
   // Give no extra attempts if the queue has no delivery limit, or if a limit of 0 forbids them.
   if (lane.queue_settings().delivery_limit.value_or(0) == 0)
-    return settler.requeue(lane, sequences, 0, RequeueCause::kAbandoned);
+    return settler.requeue(lane, sequences, 0, cause);
   lane.messages.redeliveries().acquit(sequences);
   for (const auto& [id, sequence] : {culprit_, oldest_}) {
     const bool is_here = id == lane.messages.id() && sequences.first <= sequence.value &&
@@ -71,7 +76,7 @@ void CrashVerdict::requeue(ShardSettler& settler, Lane& lane, NumberRange sequen
     const std::int64_t next_ms = end > sequences.last ? -1 : spare_for_ms(lane, Sequence{end});
     if (next_ms == wait_ms) continue;
     settler.requeue(lane, {sequences.first, end - 1}, wait_ms,
-                    wait_ms > 0 ? RequeueCause::kSpared : RequeueCause::kAbandoned);
+                    wait_ms > 0 ? RequeueCause::kSpared : cause);
     sequences.first = end;
     wait_ms = next_ms;
   }
@@ -82,7 +87,7 @@ std::int64_t CrashVerdict::spare_for_ms(const Lane& lane, Sequence sequence) {
   const std::optional<std::uint32_t> crashes = beyond_limit(lane, sequence);
   if (!crashes || Message(lane.messages.id(), sequence) == guilty_) return 0;
   const std::int64_t backoff_ms = 1 + lane.queue_settings().retry->backoff_ms(
-                                          lane.messages.redeliveries().delivery_count(sequence));
+                                          lane.messages.redeliveries().own_attempts(sequence));
   if (guilty_ != Message()) return backoff_ms;
 
   // The newest delivery returns first and the oldest last, so that each is likely to be alone next

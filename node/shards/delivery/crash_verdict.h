@@ -33,6 +33,7 @@ class CrashVerdict {
   std::uint64_t visited_ = 0;
   const Message oldest_;
   Message culprit_{};  // as the router has named it
+  Message alone_{};    // the culprit, if it was the session's only delivery
   Message guilty_{};
 };
 

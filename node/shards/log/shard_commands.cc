@@ -53,7 +53,10 @@ void append_queue(std::string& to, int field, const QueueRanges& queue) {
     wire::append_nonzero(to, Proto::kQueueIdFieldNumber, queue.queue.value);
     append_ranges(to, Proto::kSequencesFieldNumber, queue.sequences);
     wire::append_nonzero(to, Proto::kRestUntilMsFieldNumber, queue.retry_at_ms);
-    wire::append_nonzero(to, Proto::kIsExemptFieldNumber, std::uint64_t{queue.is_exempt});
+    wire::append_nonzero(to, Proto::kIsExemptFieldNumber,
+                         std::uint64_t{queue.kind == RequeueKind::kExempt});
+    wire::append_nonzero(to, Proto::kIsSharedCrashFieldNumber,
+                         std::uint64_t{queue.kind == RequeueKind::kSharedCrash});
   });
 }
 
@@ -124,7 +127,8 @@ std::string encode_enqueue(const EnqueueCommand& command) {
 Status read_queue(const v1::QueueSequences& from, QueueRanges* queue) {
   queue->queue = QueueId{from.queue_id()};
   queue->retry_at_ms = from.rest_until_ms();
-  queue->is_exempt = from.is_exempt();
+  if (from.is_exempt()) queue->kind = RequeueKind::kExempt;
+  if (from.is_shared_crash()) queue->kind = RequeueKind::kSharedCrash;
   if (queue->retry_at_ms < 0)
     return bad_command(fmt::format("negative retry time {}", queue->retry_at_ms));
   SEGUE_RETURN_IF_ERROR(read_ranges(from.sequences(), &queue->sequences));

@@ -11,6 +11,7 @@
 #include "common/base/status.h"
 #include "common/messages/message_batch.h"
 #include "node/queues/dedupe/dedupe_limits.h"
+#include "node/queues/messages/requeue_kind.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::node {
@@ -45,7 +46,7 @@ struct QueueRanges {
   /// The time at which requeued messages may be delivered again, or 0 for immediately. Used only in
   /// a RequeueCommand.
   std::int64_t retry_at_ms = 0;
-  bool is_exempt = false;  // the requeue does not count towards the default delivery limit
+  RequeueKind kind = RequeueKind::kFailure;  // also used only in a RequeueCommand
 };
 
 /// A message that a full queue refused while other queues accepted it.

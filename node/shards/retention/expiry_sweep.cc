@@ -36,7 +36,9 @@ void ExpirySweep::on_tick() {
 void ExpirySweep::begin_lane(Lane& lane) {
   cost_ns_ += kQueueNs;
   // A lane gets a new timer when its TTL is loaded from the catalog, and when it gains messages.
-  if (!lane.defined || lane.awaits_index() || lane.messages.ready() == 0) return;
+  if (!lane.defined || lane.awaits_index() ||
+      lane.messages.ready() + lane.messages.in_backoff() == 0)
+    return;
   // Overtaking HeadExpiry would reorder the dead letters.
   if (heads_.is_behind(lane)) return visit_again(lane);
   cursors_.push_back({lane.messages.id()});
@@ -143,7 +145,7 @@ void ExpirySweep::end_lane(const Cursor& cursor, Lane& lane) {
       std::min(cursor.next_ms, disk_.next_expiry_ms(cursor.queue, scan_of({cursor.queue}, lane)));
   visit_again(lane, next_ms);
   queues_.head_timers().fire_by(lane, next_ms);
-  // Messages that are unacknowledged or in retry backoff may expire when they return.
+  // Messages that are unacknowledged, or reserved in a backoff, may expire when they return.
   if (queues_.sweep_timers().due_ms(lane) == kNever &&
       messages.unacked() + messages.in_backoff() == 0) {
     messages.expiry().set_has_message_ttl(false);

@@ -13,10 +13,10 @@
 
 namespace segue::node {
 
-/// Removes the expired messages that HeadExpiry cannot reach, because an earlier message expires
-/// later. Visits only lanes whose timer is due. Sweeps twice a second, but slows down to use at
-/// most about 5% of the reactor's time. Reads only the indexes of segments with expired messages,
-/// never bodies. Reactor thread only.
+/// Removes the expired messages that HeadExpiry cannot reach, because they are in retry backoff or
+/// an earlier message expires later. Visits only lanes whose timer is due. Sweeps twice a second,
+/// but slows down to use at most about 5% of the reactor's time. Reads only the indexes of segments
+/// with expired messages, never bodies. Reactor thread only.
 class ExpirySweep {
  public:
   /// The references must outlive this object and its pending disk reads.

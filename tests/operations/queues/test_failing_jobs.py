@@ -7,7 +7,7 @@ import pytest
 from pika import spec
 
 from cluster import eventually, running_cluster
-from queue_helpers import bodies, cluster_for, interrupt, open_channel, pending, publish, status, take
+from queue_helpers import FAULTS, bodies, cluster_for, interrupt, open_channel, pending, publish, status, take
 
 pytestmark = pytest.mark.slow
 
@@ -42,6 +42,10 @@ def work(cluster, queue, prefetch=0):
 def crash(cluster, queue, channel):
     channel.connection.disconnect()
     eventually(lambda: status(cluster, queue)["consumers"] == 0)
+
+
+def fail(channel, job):
+    channel.send(spec.Basic.Nack(job.method.delivery_tag, requeue=True))
 
 
 def browse(cluster, queue, query=""):
@@ -88,6 +92,51 @@ def test_a_fault_between_two_crashes_dead_letters_no_other_job(make_cluster, fau
             channel.ack(job.method.delivery_tag)
             done.add(job.body)
     assert await_dead_letters(cluster, queue) == [POISON] and crashes <= 3
+
+
+@pytest.mark.parametrize("fault", [None, *FAULTS])
+def test_a_shared_crash_uses_up_no_attempt(make_cluster, fault):
+    cluster = cluster_for(fault, make_cluster)
+    queue = declare(cluster, JOBS[:2], queue_type="quorum")
+    take(channel := work(cluster, queue), 2, ack=False)
+    crash(cluster, queue, channel)
+    # This confirm follows the record of the crash in the log.
+    publish(cluster, queue, JOBS[2:3])
+    if fault:
+        interrupt(cluster, queue, fault)
+    channel, attempts = work(cluster, queue, prefetch=1), []
+    while (job := channel.receive()).body != JOBS[2]:
+        attempts.append((job.body, job.properties.headers["x-delivery-count"]))
+        fail(channel, job)
+    assert attempts == [(body, count) for body in JOBS[:2] for count in (1, 2)]
+
+
+def test_a_shared_crash_does_not_lengthen_the_backoff(broker):
+    # The first backoff takes 100 ms, the second 10 seconds, and the third 1,000 seconds.
+    queue = declare(broker, JOBS[:2], delivery_limit=10, retry_delay=100, retry_factor=100)
+    for _ in range(3):
+        take(channel := work(broker, queue), 2, ack=False)
+        crash(broker, queue, channel)
+    channel = work(broker, queue)
+    for job in take(channel, 2, ack=False):
+        fail(channel, job)
+    assert sorted(bodies(take(channel, 2))) == JOBS[:2]
+    channel.connection.close()
+
+
+@pytest.mark.parametrize("crashes_first", [True, False])
+def test_a_job_that_is_alone_reaches_the_limit_by_crashing_and_failing_in_turn(broker, crashes_first):
+    queue = declare(broker, JOBS[:1], delivery_limit=3)
+    channel = work(broker, queue)
+    for crashes in [crashes_first, not crashes_first] * 2:
+        job = channel.receive()
+        if crashes:
+            crash(broker, queue, channel)
+            channel = work(broker, queue)
+        else:
+            fail(channel, job)
+    assert await_dead_letters(broker, queue) == JOBS[:1]
+    channel.connection.close()
 
 
 def test_a_suspect_gets_its_last_attempt_alone_until_a_batch_worker_has_waited(broker):
@@ -146,7 +195,7 @@ def test_scheduled_tasks_survive_a_job_that_crashes_beside_them(broker):
 def test_browsing_shows_each_state_and_delivery_count(broker):
     queue = declare(broker, JOBS[:3], retry_delay=600_000)
     channel = work(broker, queue, prefetch=1)
-    channel.send(spec.Basic.Nack(channel.receive().method.delivery_tag, requeue=True))
+    fail(channel, channel.receive())
     channel.receive()
     expected = [("backoff", 1), ("unsettled", 0), ("ready", 0)]
     assert [(item["state"], item["delivery_count"]) for item in browse(broker, queue)] == expected

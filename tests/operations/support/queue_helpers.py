@@ -81,10 +81,10 @@ def interrupt(cluster, queue, fault):
     eventually(lambda: status(cluster, queue)["state"] == "running")
 
 
-def cluster_for(fault, make_cluster):
+def cluster_for(fault, make_cluster, **options):
     if fault != "failover":
-        return make_cluster()
-    cluster = make_cluster(nodes=3, replicas=3, settings={"shards": 4})
+        return make_cluster(**options)
+    cluster = make_cluster(nodes=3, replicas=3, settings={"shards": 4}, **options)
     cluster.wait_until_in_sync()
     return cluster
 
