@@ -103,6 +103,29 @@ Result<std::uint64_t> Admin::purge_queue(const std::string& name) {
   });
 }
 
+Result<CancelledJobs> Admin::cancel_job(const std::string& queue, const std::string& message_id) {
+  if (message_id.empty()) {
+    return Error{ErrorCode::kInvalidArgument, "message_id",
+                 "message_id is empty: specify the id with which the job was published"};
+  }
+  v1::Request request;
+  v1::CancelJob& cancel = *request.mutable_cancel_job();
+  cancel.set_queue(queue);
+  cancel.set_message_id(message_id);
+  CancelledJobs cancelled;
+  do {
+    const Result<v1::CancelJobOk> page = fetch<v1::CancelJobOk>(
+        *this, request, [](const v1::Reply& reply) { return reply.cancel_job_ok(); });
+    if (!page) return page.error();
+    cancelled.delayed += page->delayed();
+    cancelled.ready += page->ready();
+    cancelled.in_backoff += page->in_backoff();
+    cancelled.running += page->running();
+    cancel.set_cursor(page->cursor());
+  } while (!cancel.cursor().empty());
+  return cancelled;
+}
+
 std::future<Result<QueueDescription>> Admin::queue_status_async(const std::string& name) {
   v1::Request request;
   request.mutable_queue_status()->set_name(name);

@@ -158,7 +158,15 @@ bool ConnectionCore::send_settlements() {
 // ---- the I/O thread
 
 std::optional<TimePoint> ConnectionCore::run() {
-  const auto running = mailbox_->lock_connection();
+  auto running = mailbox_->lock_connection();
+  const std::optional<TimePoint> next = run_locked();
+  StopSources stops = consumers_.take_stops();
+  running.unlock();
+  for (std::stop_source& source : stops) source.request_stop();
+  return next;
+}
+
+std::optional<TimePoint> ConnectionCore::run_locked() {
   mailbox_->end_sleep();
   poller_.follow_outer();
   poll(clock_.now());

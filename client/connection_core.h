@@ -97,6 +97,8 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   // ---- I/O thread
   /// Handles input, commands and timers once. Returns the next deadline, or nullopt after stop().
   std::optional<TimePoint> run();
+  /// Does the part of run() that requires IoMailbox::lock_connection().
+  std::optional<TimePoint> run_locked();
   void poll(TimePoint now);
   void receive(TimePoint now);
   void try_router(TimePoint now);

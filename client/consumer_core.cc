@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "client/link/fork_safety.h"
+#include "common/base/ranges_within.h"
 #include "common/base/utf8.h"
 #include "common/process/descriptor_limit.h"
 
@@ -27,6 +28,9 @@ constexpr std::uint64_t kReceivedStep = 64 << 10;
 // received, which makes the broker stop sending.
 constexpr std::uint64_t kBufferBytes = std::uint64_t{16} << 20;
 
+// How long the broker holds back a delivery whose key is still in use by a revoked job.
+constexpr std::uint64_t kBusyKeyDelayMs = 500;
+
 std::uint64_t urgent_tags(std::uint32_t prefetch) {
   if (prefetch == 0) return kUrgentTags;
   return std::clamp<std::uint64_t>(prefetch / 4, 1, kUrgentTags);
@@ -44,6 +48,7 @@ ConsumerCore::ConsumerCore(std::string queue, ConsumerOptions options, Callbacks
       has_default_prefetch_(!options_.prefetch && !options_.no_ack),
       prefetch_(options_.prefetch.value_or(0)) {
   if (has_default_prefetch_) window_.emplace();
+  if (is_worker_pool()) jobs_.emplace(callbacks_.workers);
 }
 
 // ---- fetching deliveries
@@ -72,10 +77,17 @@ void ConsumerCore::wait_for_delivery(std::unique_lock<std::mutex>& lock,
   for (bool timed_out = false; !stopped_;) {
     drop_requeued();
     if (has_available()) {
-      if (buffer_.front().frame != nullptr) return;
-      buffer_.pop_front();
-      lock.unlock();
-      callbacks_.on_gap();
+      const BufferedFrame& front = buffer_.front();
+      if (front.frame == nullptr) {
+        buffer_.pop_front();
+        lock.unlock();
+        callbacks_.on_gap();
+      } else if (jobs_ && jobs_->blocks(front.frame->key(front.next))) {
+        release_unstartable();
+        mark_dirty(lock, /*urgent=*/true);
+      } else {
+        return;
+      }
       lock.lock();
       continue;
     }
@@ -108,9 +120,10 @@ Deliveries ConsumerCore::pop(std::size_t max) {
     const NumberRange tags{front.frame->tag(first), front.frame->tag(front.next - 1)};
     held_.add(tags);
     if (window_) window_->on_taken(tags);
+    if (jobs_) jobs_->start({front.frame->session(), tags.first}, front.frame->key(first));
   }
   if (front.next == front.end) {
-    buffered_bytes_ -= front.frame->body_bytes();
+    buffered_bytes_ -= front.bytes;
     buffer_.pop_front();
   }
   note_taken();
@@ -137,17 +150,18 @@ void ConsumerCore::clear_buffer() {
 
 std::optional<ConsumerCore::Window> ConsumerCore::update_window(TimePoint now) {
   const std::lock_guard lock(mutex_);
-  if (!window_) return std::nullopt;
+  if (!adjusts_prefetch()) return std::nullopt;
+  if (!window_) return Window{prefetch_locked(), std::nullopt};
   window_->update(now, buffered_messages_);
   return Window{window_->size(), window_->deadline()};
 }
 
 void ConsumerCore::on_window_applied(std::uint32_t size, Duration round_trip) {
   std::unique_lock lock(mutex_);
-  if (!window_) return;
-  window_->on_applied(size, round_trip);
-  const std::uint64_t limit = std::max(size, window_->size());
-  const std::uint64_t kept = limit - std::min(limit, window_->held());
+  if (!adjusts_prefetch()) return;
+  if (window_) window_->on_applied(size, round_trip);
+  const std::uint64_t limit = std::max(size, prefetch_locked());
+  const std::uint64_t kept = limit - std::min(limit, window_ ? window_->held() : jobs_->counted());
   // A stream does not deliver a released message again.
   if (buffered_messages_ <= kept || next_offset_) return;
   release_buffered(kept);
@@ -176,14 +190,34 @@ std::uint32_t ConsumerCore::prefetch() const {
   return prefetch_locked();
 }
 
+std::uint32_t ConsumerCore::prefetch_locked() const {
+  if (window_) return window_->size();
+  if (!adjusts_prefetch()) return prefetch_;
+  return prefetch_ - std::min(prefetch_ - 1, jobs_->uncounted());
+}
+
 // ---- settling
 
-void ConsumerCore::settle(std::uint64_t session, const SettledRange& range) {
+void ConsumerCore::settle(const DeliveredFrame& frame, const SettledRange& range) {
   if (options_.no_ack || is_inherited()) return;
   std::unique_lock lock(mutex_);
-  if (session != session_) return;
-  settled_.add(range);
-  note_settled(range);
+  if (frame.session() == session_) settle_locked(lock, &frame, range);
+}
+
+void ConsumerCore::release(std::uint64_t session, NumberRange tags) {
+  if (options_.no_ack || is_inherited()) return;
+  std::unique_lock lock(mutex_);
+  if (session == session_)
+    settle_locked(lock, nullptr, {tags.first, tags.last, v1::OUTCOME_RELEASE});
+}
+
+void ConsumerCore::settle_locked(std::unique_lock<std::mutex>& lock, const DeliveredFrame* frame,
+                                 const SettledRange& range) {
+  collect(range);
+  if (range.outcome != v1::OUTCOME_EXTEND) {
+    note_settled(frame, {range.first, range.last});
+    drop_held({range.first, range.last});
+  }
   const bool is_return =
       range.outcome == v1::OUTCOME_REQUEUE || range.outcome == v1::OUTCOME_RELEASE;
   // Without a window, the queue has a tight limit, which would drop the released messages.
@@ -203,16 +237,39 @@ void ConsumerCore::warn_of_ignored_delay() {
   (void)std::fputs(text.c_str(), stderr);
 }
 
-bool ConsumerCore::holds(std::uint64_t session, std::uint64_t tag) const {
-  if (is_inherited()) return false;
-  const std::lock_guard lock(mutex_);
-  return session == session_ && held_.contains(tag);
+void ConsumerCore::collect(const SettledRange& range) {
+  if (revocations_.tags().empty()) return settled_.add(range);
+  const auto add = [&](NumberRange tags, bool was_revoked) {
+    if (tags.first > tags.last) return;
+    SettledRange part = range;
+    part.first = tags.first;
+    part.last = tags.last;
+    part.was_revoked = was_revoked;
+    settled_.add(part);
+  };
+  std::uint64_t next = range.first;
+  for (const NumberRange tags : ranges_within(revocations_.tags(), {range.first, range.last})) {
+    add({next, tags.first - 1}, /*was_revoked=*/false);
+    add(tags, /*was_revoked=*/true);
+    next = tags.last + 1;
+  }
+  add({next, range.last}, /*was_revoked=*/false);
 }
 
-void ConsumerCore::note_settled(const SettledRange& range) {
-  if (range.outcome == v1::OUTCOME_EXTEND) return;
-  held_.remove({range.first, range.last});
-  if (window_) window_->on_settled({range.first, range.last});
+void ConsumerCore::note_settled(const DeliveredFrame* frame, NumberRange tags) {
+  if (window_) window_->on_settled(tags);
+  if (jobs_) jobs_->on_settled({session_, tags.first}, revocations_.tags().contains(tags.first));
+  if (frame == nullptr || revocations_.tags().empty()) return;
+  for (std::uint64_t i = 0; i < tags.count(); ++i) {
+    if (const std::optional<RevokeReason> reason = revocations_.reason(tags.first + i))
+      frame->keep_revocation(tags.first + i, *reason);
+  }
+}
+
+void ConsumerCore::drop_held(NumberRange tags) {
+  held_.remove(tags);
+  if (!revocations_.empty()) revocations_.remove(tags);
+  if (stopped_) arrived_.notify_all();  // for wait_for_jobs()
 }
 
 void ConsumerCore::release_buffered(std::size_t kept) {
@@ -220,14 +277,15 @@ void ConsumerCore::release_buffered(std::size_t kept) {
     BufferedFrame& newest = buffer_.back();
     const auto count = static_cast<std::uint32_t>(
         std::min<std::size_t>(buffered_messages_ - kept, newest.end - newest.next));
-    settled_.add({.first = newest.frame->tag(newest.end - count),
-                  .last = newest.frame->tag(newest.end - 1),
-                  .outcome = v1::OUTCOME_RELEASE,
-                  .unseen = true});
+    const NumberRange tags{newest.frame->tag(newest.end - count),
+                           newest.frame->tag(newest.end - 1)};
+    collect(
+        {.first = tags.first, .last = tags.last, .outcome = v1::OUTCOME_RELEASE, .unseen = true});
+    revocations_.remove(tags);
     newest.end -= count;
     buffered_messages_ -= count;
     if (newest.next < newest.end) break;
-    buffered_bytes_ -= newest.frame->body_bytes();
+    buffered_bytes_ -= newest.bytes;
     buffer_.pop_back();
   }
   note_taken();
@@ -249,22 +307,23 @@ void ConsumerCore::mark_dirty(std::unique_lock<std::mutex>& lock, bool urgent) {
   }
 }
 
-std::future<Status> ConsumerCore::settle_confirmed(std::uint64_t session,
+std::future<Status> ConsumerCore::settle_confirmed(const DeliveredFrame& frame,
                                                    const SettledRange& range) {
+  const std::uint64_t session = frame.session();
   auto done = std::make_shared<std::promise<Status>>();
   std::future<Status> future = done->get_future();
   if (is_inherited() || options_.no_ack) {
     done->set_value(is_inherited() ? Status(inherited_error()) : Status());
     return future;
   }
-  if (std::unique_lock lock(mutex_); window_ && session == session_) {
-    window_->on_settled({range.first, range.last});
-    mark_dirty(lock, /*urgent=*/false);
+  if (std::unique_lock lock(mutex_); session == session_) {
+    note_settled(&frame, {range.first, range.last});
+    if (adjusts_prefetch()) mark_dirty(lock, /*urgent=*/false);
   }
   const bool posted = mailbox_->post([self = shared_from_this(), session, range, done] {
     // Only now, because the connection must not move before it has sent this settlement.
     if (const std::lock_guard lock(self->mutex_); session == self->session_)
-      self->held_.remove({range.first, range.last});
+      self->drop_held({range.first, range.last});
     self->owner_->settle_confirmed(self->number_, session, range, done);
   });
   if (!posted) done->set_value(Error{ErrorCode::kClosed, queue_, "the connection is closed"});
@@ -298,6 +357,151 @@ std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, Time
   dirty_ = urgent_ = false;
   dirty_since_.reset();
   return std::nullopt;
+}
+
+// ---- revocation
+
+std::optional<RevokeReason> ConsumerCore::revoked(const DeliveredFrame& frame,
+                                                  std::uint64_t tag) const {
+  if (options_.no_ack) return std::nullopt;
+  if (is_inherited()) return RevokeReason::kSessionEnded;
+  const std::lock_guard lock(mutex_);
+  return revoked_locked(frame, tag);
+}
+
+std::optional<RevokeReason> ConsumerCore::revoked_locked(const DeliveredFrame& frame,
+                                                         std::uint64_t tag) const {
+  if (const std::optional<RevokeReason> kept = frame.kept_revocation(tag)) return kept;
+  if (has_ended(frame.session())) return RevokeReason::kSessionEnded;
+  return revocations_.reason(tag);
+}
+
+std::stop_token ConsumerCore::stop_token(const DeliveredFrame& frame, std::uint64_t tag) {
+  if (options_.no_ack) return {};
+  if (!is_inherited()) {
+    const std::lock_guard lock(mutex_);
+    if (!revoked_locked(frame, tag))
+      return held_.contains(tag) ? revocations_.token(tag) : std::stop_token();
+  }
+  std::stop_source stopped;
+  stopped.request_stop();
+  return stopped.get_token();
+}
+
+void ConsumerCore::revoke(const google::protobuf::RepeatedPtrField<v1::Range>& ranges,
+                          RevokeReason reason, StopSources& stops) {
+  if (options_.no_ack) return;
+  std::unique_lock lock(mutex_);
+  for (const v1::Range& range : ranges) {
+    for (const NumberRange tags : unsettled_within({range.first(), range.last()})) {
+      revocations_.add(tags, reason, stops);
+      if (!jobs_ || reason == RevokeReason::kCancelled) continue;
+      jobs_->on_uncounted(session_, tags);
+      if (window_) window_->on_uncounted(tags);
+    }
+  }
+  if (!jobs_) return;
+  release_unstartable();
+  release_revoked_jobs();
+  mark_dirty(lock, /*urgent=*/true);
+}
+
+std::vector<NumberRange> ConsumerCore::unsettled_within(NumberRange tags) const {
+  std::vector<NumberRange> parts = ranges_within(held_, tags);
+  auto at = std::ranges::partition_point(buffer_, [&](const BufferedFrame& entry) {
+    return entry.frame->tag(entry.end - 1) < tags.first;
+  });
+  for (; at != buffer_.end(); ++at) {
+    const NumberRange part{std::max(tags.first, at->frame->tag(at->next)),
+                           std::min(tags.last, at->frame->tag(at->end - 1))};
+    if (part.first > part.last) break;
+    parts.push_back(part);
+  }
+  return parts;
+}
+
+void ConsumerCore::end_session(StopSources& stops) {
+  const std::lock_guard lock(mutex_);
+  revocations_.end_session(stops);
+  if (!jobs_) return;
+  jobs_->on_uncounted(session_, {0, std::numeric_limits<std::uint64_t>::max()});
+  arrived_.notify_all();
+}
+
+bool ConsumerCore::has_unsettled() const {
+  const std::lock_guard lock(mutex_);
+  return !options_.no_ack && (!held_.empty() || !buffer_.empty());
+}
+
+// ---- a pool of workers
+
+bool ConsumerCore::end_job(const DeliveredFrame& frame, std::uint64_t tag) {
+  std::unique_lock lock(mutex_);
+  const std::uint32_t uncounted = jobs_->uncounted();
+  const bool is_settled = jobs_->end({frame.session(), tag});
+  if (jobs_->uncounted() < uncounted) mark_dirty(lock, /*urgent=*/true);  // the limit can rise
+  return is_settled;
+}
+
+void ConsumerCore::settle_job(const DeliveredFrame& frame, const SettledRange& outcome) {
+  const std::uint64_t tag = outcome.first;
+  std::unique_lock lock(mutex_);
+  if (frame.session() != session_ || !held_.contains(tag)) return;
+  if (revocations_.tags().contains(tag))
+    return settle_locked(lock, &frame, {tag, tag, v1::OUTCOME_RELEASE});
+  settle_locked(lock, &frame, outcome);
+}
+
+void ConsumerCore::wait_for_jobs() {
+  std::unique_lock lock(mutex_);
+  arrived_.wait(lock, [this] { return held_.empty() || has_ended(session_); });
+}
+
+bool ConsumerCore::is_saturated() const {
+  if (!is_worker_pool()) return false;
+  const std::lock_guard lock(mutex_);
+  return jobs_->is_saturated();
+}
+
+void ConsumerCore::release_unstartable() {
+  for (const BufferedFrame& entry : std::exchange(buffer_, {})) {
+    const std::size_t earlier = buffer_.size();
+    for (std::uint32_t i = entry.next; i < entry.end; ++i) {
+      const std::uint64_t tag = entry.frame->tag(i);
+      const bool is_revoked = revocations_.tags().contains(tag);
+      if (is_revoked || jobs_->blocks(entry.frame->key(i))) {
+        collect({.first = tag,
+                 .last = tag,
+                 .outcome = v1::OUTCOME_RELEASE,
+                 .delay_ms = is_revoked ? 0 : kBusyKeyDelayMs,
+                 .unseen = true});
+        revocations_.remove({tag, tag});
+        --buffered_messages_;
+      } else if (buffer_.size() > earlier && buffer_.back().end == i) {
+        ++buffer_.back().end;
+      } else {
+        buffer_.push_back({entry.frame, i, i + 1, 0});
+      }
+    }
+    if (buffer_.size() > earlier) {
+      buffer_.back().bytes = entry.bytes;
+    } else {
+      buffered_bytes_ -= entry.bytes;
+    }
+  }
+  note_taken();
+}
+
+void ConsumerCore::release_revoked_jobs() {
+  const RangeSet revoked = revocations_.tags();
+  for (const auto& [first, last] : revoked.ranges()) {
+    for (std::uint64_t tag = first; tag <= last; ++tag) {
+      if (jobs_->contains({session_, tag})) continue;
+      collect({tag, tag, v1::OUTCOME_RELEASE});
+      note_settled(nullptr, {tag, tag});
+      drop_held({tag, tag});
+    }
+  }
 }
 
 // ---- the I/O thread's side
@@ -385,10 +589,14 @@ segue::Status ConsumerCore::deliver(DeliveredFramePtr frame) {
   buffered_bytes_ += frame->body_bytes();
   unreported_bytes_ += frame->body_bytes();
   const std::uint32_t count = frame->count();
-  buffer_.push_back({std::move(frame), 0, count});
+  const std::uint64_t bytes = frame->body_bytes();
+  bool has_busy_key = false;
+  for (std::uint32_t i = 0; jobs_ && i < count; ++i) has_busy_key |= jobs_->blocks(frame->key(i));
+  buffer_.push_back({std::move(frame), 0, count, bytes});
+  if (has_busy_key) release_unstartable();
   if (window_) window_->on_delivered(buffered_messages_);
   if (buffered_bytes_ <= kBufferBytes) received_due_ = last_tag_;
-  mark_dirty(lock, false);
+  mark_dirty(lock, /*urgent=*/has_busy_key);
   notify_ready();
   return segue::Status::ok();
 }

@@ -16,6 +16,8 @@
 #include "client/delivered_frame.h"
 #include "client/link/io_mailbox.h"
 #include "client/prefetch_window.h"
+#include "client/revocations.h"
+#include "client/running_jobs.h"
 #include "client/settle_collector.h"
 #include "common/base/clock.h"
 #include "common/process/fork_guard.h"
@@ -41,8 +43,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
     Consumer::Handler handler{};
     /// See ExchangeSubscription::on_gap.
     std::function<void()> on_gap{};
-    /// True for the consumer of Connection::serve(), which runs several jobs at once.
-    bool is_worker_pool = false;
+    /// The number of threads of Connection::serve(), or 0 for any other consumer.
+    std::uint32_t workers = 0;
   };
 
   ConsumerCore(std::string queue, ConsumerOptions options, Callbacks callbacks,
@@ -52,20 +54,22 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   bool is_inherited() const { return fork_.is_inherited(); }
   const std::string& queue() const { return queue_; }
   const ConsumerOptions& options() const { return options_; }
-  bool is_worker_pool() const { return callbacks_.is_worker_pool; }
+  bool is_worker_pool() const { return callbacks_.workers > 0; }
 
   // ---- application threads
 
-  /// Waits for deliveries and returns up to `max` of them, all from the same Deliver frame.
+  /// Waits for deliveries and returns up to `max` of them, all from the same Deliver frame. A pool
+  /// of workers takes one at a time, which counts as a running job until end_job().
   Result<Deliveries> next_batch(std::size_t max, std::chrono::milliseconds timeout);
-  void settle(std::uint64_t session, const SettledRange& range);
-  std::future<Status> settle_confirmed(std::uint64_t session, const SettledRange& range);
+  void settle(const DeliveredFrame& frame, const SettledRange& range);
+  std::future<Status> settle_confirmed(const DeliveredFrame& frame, const SettledRange& range);
+  /// Releases deliveries whose frames may no longer exist.
+  void release(std::uint64_t session, NumberRange tags);
+  std::optional<RevokeReason> revoked(const DeliveredFrame& frame, std::uint64_t tag) const;
+  std::stop_token stop_token(const DeliveredFrame& frame, std::uint64_t tag);
   bool has_ended(std::uint64_t session) const {
     return is_inherited() || session != mailbox_->session();
   }
-  /// Returns true if the application has received this delivery, but has not yet acknowledged,
-  /// rejected or requeued it.
-  bool holds(std::uint64_t session, std::uint64_t tag) const;
   /// Warns once on stderr that a stream ignores retry delays. Delivery::requeue() returns nothing,
   /// so it cannot report this as an error.
   void warn_of_ignored_delay();
@@ -88,6 +92,17 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   /// Calls `callback` once, as soon as is_ready() is true: inline, or later on the I/O thread.
   void call_when_ready(std::function<void()> callback);
 
+  // ---- the threads of a pool of workers
+
+  /// Records that a job's handler has returned. Returns true if the application has settled the
+  /// job.
+  bool end_job(const DeliveredFrame& frame, std::uint64_t tag);
+  /// Settles a job unless the application has done so. Releases it instead if it is revoked. May
+  /// also be called on the I/O thread.
+  void settle_job(const DeliveredFrame& frame, const SettledRange& outcome);
+  /// Waits until all jobs are settled, or their session has ended. Requires stop_deliveries().
+  void wait_for_jobs();
+
   // ---- I/O thread
 
   /// Returns the consumer number that identifies this subscription in frames. It changes when a
@@ -104,6 +119,15 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void start_at(std::uint64_t offset);
   /// Buffers `frame`. Returns FRAME_ERROR if its tags are out of order.
   segue::Status deliver(DeliveredFramePtr frame);
+  /// Revokes those of the tags in `ranges` that are unsettled, and adds their sources to `stops`.
+  void revoke(const google::protobuf::RepeatedPtrField<v1::Range>& ranges, RevokeReason reason,
+              StopSources& stops);
+  /// Revokes all deliveries, and adds their sources to `stops`. Requires has_ended() for them.
+  void end_session(StopSources& stops);
+  /// Returns true if a delivery of the current session is buffered, or is taken and not settled.
+  bool has_unsettled() const;
+  /// Returns true for a pool of workers that cannot start a job, although the broker counts none.
+  bool is_saturated() const;
   void cancel(const Error& reason);
   /// Drops the buffered deliveries and fails waiting calls, because the connection has closed.
   void close(const Error& reason);
@@ -159,6 +183,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
     DeliveredFramePtr frame;  // null marks a gap
     std::uint32_t next = 0;   // index of the first message the application has not taken
     std::uint32_t end = 0;    // index of the first message that was released, or the frame's count
+    std::uint64_t bytes = 0;  // this entry's share of `buffered_bytes_`
   };
 
   /// Waits until a delivery is buffered, the consumer ends or `timeout` has passed. Reports the
@@ -168,13 +193,31 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void note_waiting(std::unique_lock<std::mutex>& lock);
   Deliveries pop(std::size_t max);
   void note_taken();
-  void note_settled(const SettledRange& range);
+  /// Settles deliveries of the current session. `frame` may be null. Releases the lock.
+  void settle_locked(std::unique_lock<std::mutex>& lock, const DeliveredFrame* frame,
+                     const SettledRange& range);
+  /// Queues a settlement for sending, in which the revoked deliveries are marked.
+  void collect(const SettledRange& range);
+  /// Tells the running jobs of a settlement, and moves its revocations to `frame` if that is set.
+  void note_settled(const DeliveredFrame* frame, NumberRange tags);
+  /// Forgets deliveries that the application has settled.
+  void drop_held(NumberRange tags);
+  std::optional<RevokeReason> revoked_locked(const DeliveredFrame& frame, std::uint64_t tag) const;
+  /// Returns the parts of `tags` that are buffered, or are taken and not settled.
+  std::vector<NumberRange> unsettled_within(NumberRange tags) const;
+  /// Releases the buffered deliveries that a pool of workers must not start: those that are
+  /// revoked, and those with the key of a running job.
+  void release_unstartable();
+  /// Releases the revoked jobs that only wait for confirms. Requires that none is buffered.
+  void release_revoked_jobs();
   /// Drops the buffered deliveries that the broker has requeued, because their session has ended.
   void drop_requeued();
   void clear_buffer();
   /// Releases the newest buffered deliveries, until at most `kept` remain.
   void release_buffered(std::size_t kept);
-  std::uint32_t prefetch_locked() const { return window_ ? window_->size() : prefetch_; }
+  std::uint32_t prefetch_locked() const;
+  /// Returns true if the client adjusts the prefetch limit.
+  bool adjusts_prefetch() const { return window_ || (jobs_ && prefetch_ > 0); }
   /// Records that the I/O thread has work. Releases the lock.
   void mark_dirty(std::unique_lock<std::mutex>& lock, bool urgent);
   void run_handler();
@@ -212,6 +255,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::uint64_t unreported_bytes_ = 0;
   SettleCollector settled_;
   RangeSet held_;  // the tags that the application has taken and not settled
+  Revocations revocations_;
+  std::optional<RunningJobs> jobs_;  // set for a pool of workers
   bool is_paused_ = false;
   bool client_keeps_order_ = false;  // as the latest frame has stated
   bool must_rewind_ = false;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <limits>
 #include <utility>
 
 #include "client/wire/convert.h"
@@ -27,6 +28,19 @@ bool is_transient(ErrorCode code) {
          code == ErrorCode::kShardBlocked || code == ErrorCode::kTimeout;
 }
 
+RevokeReason revoke_reason(v1::RevokeReason reason) {
+  switch (reason) {
+    case v1::REVOKE_REASON_TIMED_OUT:
+      return RevokeReason::kTimedOut;
+    case v1::REVOKE_REASON_CANCELLED:
+      return RevokeReason::kCancelled;
+    case v1::REVOKE_REASON_QUEUE_DELETED:
+      return RevokeReason::kQueueDeleted;
+    default:
+      return RevokeReason::kRequeued;  // also for a reason from a newer router
+  }
+}
+
 void add_range(v1::Settle* settle, const SettledRange& range) {
   v1::SettledTags* tags = settle->add_settled();
   tags->mutable_tags()->set_first(range.first);
@@ -34,6 +48,7 @@ void add_range(v1::Settle* settle, const SettledRange& range) {
   tags->set_outcome(range.outcome);
   tags->set_delay_ms(range.delay_ms);
   tags->set_unseen(range.unseen);
+  tags->set_was_revoked(range.was_revoked);
   if (!range.reason.empty()) tags->set_reason(range.reason);
 }
 
@@ -193,7 +208,7 @@ void ConsumerSet::retry_later(Subscriptions::iterator at) {
   entry.key() = ++last_number_;
   entry.mapped().core->restart(session_, last_number_);
   entry.mapped().state = Subscription::State::kBackingOff;
-  entry.mapped().is_leaving = false;
+  entry.mapped().is_leaving = entry.mapped().is_saturated = false;
   entry.mapped().unanswered_pauses = 0;
   subscriptions_.insert(std::move(entry));
   set_timer(last_number_, now_ + kResubscribeBackoff);
@@ -206,7 +221,20 @@ ConsumerSet::Subscription ConsumerSet::remove(Subscriptions::iterator at) {
     request.mutable_queue_delete()->set_name(subscription.temporary->name());
     submit(std::move(request), now_ + request_timeout_);
   }
+  note_unsubscribed(subscription.core);
   return subscription;
+}
+
+void ConsumerSet::note_unsubscribed(const std::shared_ptr<ConsumerCore>& core) {
+  if (!core->has_unsettled()) return;
+  if (unsubscribed_.size() >= prune_at_) {
+    std::erase_if(unsubscribed_, [](const auto& entry) {
+      const std::shared_ptr<ConsumerCore> known = entry.second.lock();
+      return known == nullptr || !known->has_unsettled();
+    });
+    prune_at_ = 2 * unsubscribed_.size();
+  }
+  unsubscribed_[core->number()] = core;
 }
 
 void ConsumerSet::fail_subscription(Subscriptions::iterator at, const Error& error) {
@@ -279,6 +307,11 @@ void ConsumerSet::adjust_window(std::uint64_t number, TimePoint now) {
   const auto at = subscriptions_.find(number);
   if (at == subscriptions_.end() || at->second.state != Subscription::State::kActive) return;
   Subscription& subscription = at->second;
+  if (subscription.core->is_saturated() != subscription.is_saturated) {
+    subscription.is_saturated = !subscription.is_saturated;
+    if (subscription.is_saturated) return empty_buffer(number);
+    resume_unless_paused(number, subscription);
+  }
   if (subscription.is_paused()) return;
   const std::optional<ConsumerCore::Window> window = subscription.core->update_window(now);
   if (!window) return;
@@ -306,7 +339,7 @@ void ConsumerSet::on_resize_reply(std::uint64_t number, std::uint32_t size, Time
   subscription.is_resizing = false;
   if (!succeeded) {
     // The broker's limit is now unknown, so the timer sends the window again, as if it had shrunk.
-    subscription.sent_prefetch = PrefetchWindow::kMaxSize + 1;
+    subscription.sent_prefetch = std::numeric_limits<std::uint32_t>::max();
     return set_timer(number, now_ + kResubscribeBackoff);
   }
   subscription.sent_prefetch = size;
@@ -393,9 +426,14 @@ void ConsumerSet::end_session(const Error& reason) {
   if (std::exchange(session_, 0) == 0) return;
   has_unconfirmed_settles_ = false;
   mailbox_->set_session(0);
+  polled_->end_session(stops_);
+  for (const auto& [number, known] : std::exchange(unsubscribed_, {})) {
+    if (const std::shared_ptr<ConsumerCore> core = known.lock()) core->end_session(stops_);
+  }
   for (auto& [number, subscription] : subscriptions_) {
+    subscription.core->end_session(stops_);
     subscription.core->restart(0, number);
-    subscription.is_leaving = false;
+    subscription.is_leaving = subscription.is_saturated = false;
     subscription.unanswered_pauses = 0;
     subscription.state = Subscription::State::kSubscribing;
     // A subscribe() call that is still waiting must be able to time out before the reconnect.
@@ -454,6 +492,7 @@ Result<std::optional<Delivery>> ConsumerSet::polled(const v1::GetOk& reply,
     core->restart(session_, reply.consumer());
   }
   core->note_fetched(reply.tag());
+  if (core != polled_) note_unsubscribed(core);
   IncomingDeliver deliver;
   // A no_ack delivery has no tag, so use a placeholder.
   deliver.first_tag = no_ack ? 1 : reply.tag();
@@ -479,6 +518,18 @@ void ConsumerSet::on_cancelled(const v1::ConsumerCancelled& cancelled) {
     return retry_later(at);
   }
   fail_subscription(at, from_wire(cancelled.reason()));
+}
+
+void ConsumerSet::on_revoked(const v1::Revoked& revoked) {
+  std::shared_ptr<ConsumerCore> core;
+  if (revoked.consumer() == polled_->number()) {
+    core = polled_;
+  } else if (const auto at = subscriptions_.find(revoked.consumer()); at != subscriptions_.end()) {
+    core = at->second.core;
+  } else if (const auto old = unsubscribed_.find(revoked.consumer()); old != unsubscribed_.end()) {
+    core = old->second.lock();
+  }
+  if (core != nullptr) core->revoke(revoked.tags(), revoke_reason(revoked.reason()), stops_);
 }
 
 // ---- settling

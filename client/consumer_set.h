@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "client/consumer_core.h"
@@ -61,6 +62,9 @@ class ConsumerSet final : public ConsumerOwner {
   segue::Status on_deliver(IncomingDeliver deliver, SharedBytes bodies);
   void on_settle_ok(const v1::SettleOk& reply);
   void on_cancelled(const v1::ConsumerCancelled& cancelled);
+  void on_revoked(const v1::Revoked& revoked);
+  /// Returns the sources of the stop tokens of the deliveries revoked since the previous call.
+  StopSources take_stops() { return std::exchange(stops_, {}); }
 
   /// Sends the settlements (acks, rejects and requeues) whose batching delay is over, and retries
   /// failed subscriptions. `writer` is null while there is no session.
@@ -92,10 +96,11 @@ class ConsumerSet final : public ConsumerOwner {
     TimePoint predecessor_expires{};
     std::uint32_t sent_prefetch = 0;
     std::uint64_t prefetch_bytes = 0;
-    bool is_resizing = false;  // a Qos request for the prefetch window is in flight
-    bool is_leaving = false;   // the router has asked the client to move
+    bool is_resizing = false;   // a Qos request for the prefetch window is in flight
+    bool is_leaving = false;    // the router has asked the client to move
+    bool is_saturated = false;  // see ConsumerCore::is_saturated()
     int unanswered_pauses = 0;
-    bool is_paused() const { return is_leaving || unanswered_pauses > 0; }
+    bool is_paused() const { return is_leaving || is_saturated || unanswered_pauses > 0; }
     std::optional<TimePoint> window_timer;
   };
   using Subscriptions = std::map<std::uint64_t, Subscription>;  // by the consumer's number
@@ -109,12 +114,15 @@ class ConsumerSet final : public ConsumerOwner {
   void retry_later(Subscriptions::iterator at);
   /// Forgets a subscription and deletes its temporary queue.
   Subscription remove(Subscriptions::iterator at);
+  /// Keeps track of a consumer that has no subscription, while its deliveries can be revoked.
+  void note_unsubscribed(const std::shared_ptr<ConsumerCore>& core);
   void fail_subscription(Subscriptions::iterator at, const Error& error);
-  /// Sends the size of a consumer's prefetch window to the broker, if it has changed.
+  /// Sends the size of a consumer's prefetch window to the broker, if it has changed. Pauses a pool
+  /// of workers while it is saturated.
   void adjust_window(std::uint64_t number, TimePoint now);
   void on_resize_reply(std::uint64_t number, std::uint32_t size, TimePoint sent_at, bool succeeded);
   /// Stops a consumer's deliveries and releases its buffered ones. It then resumes, unless it is
-  /// leaving.
+  /// leaving or saturated.
   void empty_buffer(std::uint64_t number);
   void resume_unless_paused(std::uint64_t number, Subscription& subscription);
   /// Returns a consumer for the deliveries that Get fetches.
@@ -137,6 +145,10 @@ class ConsumerSet final : public ConsumerOwner {
   TimePoint now_{};
   std::uint64_t last_number_ = 0;
   Subscriptions subscriptions_;
+  // The consumers that had unsettled deliveries when their subscriptions ended, by number.
+  std::map<std::uint64_t, std::weak_ptr<ConsumerCore>> unsubscribed_;
+  std::size_t prune_at_ = 0;  // the size of `unsubscribed_` at which it is next cleaned up
+  StopSources stops_;
   std::multimap<TimePoint, std::uint64_t> timers_;
   std::vector<std::shared_ptr<ConsumerCore>> dirty_;
   struct ConfirmedSettle {

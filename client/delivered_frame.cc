@@ -31,8 +31,8 @@ segue::Result<DeliveredFramePtr> DeliveredFrame::make(std::shared_ptr<ConsumerCo
       deliver.first_tag > std::numeric_limits<std::uint64_t>::max() - count) {
     return malformed_delivery(fmt::format("first_tag {} is out of range", deliver.first_tag));
   }
-  for (const std::size_t size :
-       {deliver.redelivered.size(), deliver.delivery_count.size(), deliver.offsets.size()}) {
+  for (const std::size_t size : {deliver.redelivered.size(), deliver.delivery_count.size(),
+                                 deliver.offsets.size(), deliver.keys.size()}) {
     if (size != 0 && size != count) {
       return malformed_delivery(
           fmt::format("got {} delivery counts or flags for {}", size, counted(count, "message")));
@@ -47,6 +47,7 @@ segue::Result<DeliveredFramePtr> DeliveredFrame::make(std::shared_ptr<ConsumerCo
   frame->redelivered_ = std::move(deliver.redelivered);
   frame->delivery_count_ = std::move(deliver.delivery_count);
   frame->offsets_ = std::move(deliver.offsets);
+  frame->keys_ = std::move(deliver.keys);
   frame->headers_ =
       std::vector<std::atomic<const MessageHeader*>>(frame->batch_->distinct_headers().size());
   return DeliveredFramePtr(std::move(frame));
@@ -69,6 +70,11 @@ const MessageHeader& DeliveredFrame::header(std::uint32_t message) const {
     return *fresh.release();
   }
   return *expected;
+}
+
+void DeliveredFrame::keep_revocation(std::uint64_t tag, RevokeReason reason) const {
+  revocations_.resize(count());
+  revocations_[tag - first_tag_] = reason;
 }
 
 // ---- the public views
@@ -102,11 +108,18 @@ bool Delivery::session_ended() const {
   return frame_->consumer().has_ended(frame_->session());
 }
 
+std::optional<RevokeReason> Delivery::revoked() const {
+  return frame_->consumer().revoked(*frame_, tag());
+}
+std::stop_token Delivery::stop_token() const {
+  return frame_->consumer().stop_token(*frame_, tag());
+}
+
 void Delivery::ack() const {
-  frame_->consumer().settle(frame_->session(), {tag(), tag(), v1::OUTCOME_ACK});
+  frame_->consumer().settle(*frame_, {tag(), tag(), v1::OUTCOME_ACK});
 }
 void Delivery::reject(std::string_view reason) const {
-  frame_->consumer().settle(frame_->session(),
+  frame_->consumer().settle(*frame_,
                             {tag(), tag(), v1::OUTCOME_REJECT, 0, false, failure_reason(reason)});
 }
 void Delivery::requeue(std::string_view reason) const {
@@ -115,17 +128,17 @@ void Delivery::requeue(std::string_view reason) const {
 void Delivery::requeue(std::chrono::milliseconds delay, std::string_view reason) const {
   const auto ms = static_cast<std::uint64_t>(std::max<std::int64_t>(delay.count(), 0));
   if (ms > 0 && offset()) frame_->consumer().warn_of_ignored_delay();
-  frame_->consumer().settle(frame_->session(),
+  frame_->consumer().settle(*frame_,
                             {tag(), tag(), v1::OUTCOME_REQUEUE, ms, false, failure_reason(reason)});
 }
 void Delivery::release() const {
-  frame_->consumer().settle(frame_->session(), {tag(), tag(), v1::OUTCOME_RELEASE});
+  frame_->consumer().settle(*frame_, {tag(), tag(), v1::OUTCOME_RELEASE});
 }
 void Delivery::extend() const {
-  frame_->consumer().settle(frame_->session(), {tag(), tag(), v1::OUTCOME_EXTEND});
+  frame_->consumer().settle(*frame_, {tag(), tag(), v1::OUTCOME_EXTEND});
 }
 std::future<Status> Delivery::ack_confirmed() const {
-  return frame_->consumer().settle_confirmed(frame_->session(), {tag(), tag(), v1::OUTCOME_ACK});
+  return frame_->consumer().settle_confirmed(*frame_, {tag(), tag(), v1::OUTCOME_ACK});
 }
 
 Delivery Deliveries::operator[](std::size_t index) const {
@@ -143,7 +156,7 @@ void Deliveries::settle(Settle how) const {
                               : how == Settle::kRelease ? v1::OUTCOME_RELEASE
                                                         : v1::OUTCOME_EXTEND;
   const std::uint64_t first = frame_->tag(first_);
-  frame_->consumer().settle(frame_->session(), {first, first + count_ - 1, outcome});
+  frame_->consumer().settle(*frame_, {first, first + count_ - 1, outcome});
 }
 
 std::future<Status> Deliveries::ack_confirmed() const {
@@ -153,8 +166,7 @@ std::future<Status> Deliveries::ack_confirmed() const {
     return nothing.get_future();
   }
   const std::uint64_t first = frame_->tag(first_);
-  return frame_->consumer().settle_confirmed(frame_->session(),
-                                             {first, first + count_ - 1, v1::OUTCOME_ACK});
+  return frame_->consumer().settle_confirmed(*frame_, {first, first + count_ - 1, v1::OUTCOME_ACK});
 }
 
 }  // namespace segue::client

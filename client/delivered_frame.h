@@ -16,7 +16,7 @@ namespace segue::client {
 class ConsumerCore;
 
 /// Owns the messages of one Deliver frame, to which Delivery and Deliveries refer. Thread-safe, and
-/// immutable except for its lazily parsed headers.
+/// immutable except for its lazily parsed headers and the reasons of its revocations.
 class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
  public:
   /// Validates the frame's tags and counts. `session` is the session in which it arrived.
@@ -45,12 +45,21 @@ class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
   std::optional<std::uint64_t> offset(std::uint32_t message) const {
     return offsets_.empty() ? std::nullopt : std::optional(offsets_[message]);
   }
+  /// Returns the hash of the message's key. It is 0 without a key, and outside serve().
+  std::uint64_t key(std::uint32_t message) const { return keys_.empty() ? 0 : keys_[message]; }
   /// Returns the message's header, or an empty header if it cannot be parsed.
   const MessageHeader& header(std::uint32_t message) const;
 
   /// Returns a view of the messages [first, first + count).
   Deliveries view(std::uint32_t first, std::uint32_t count) const {
     return Deliveries(shared_from_this(), first, count);
+  }
+
+  // The consumer forgets a revocation when the delivery is settled, and the frame then keeps its
+  // reason. These two functions require the consumer's lock.
+  void keep_revocation(std::uint64_t tag, RevokeReason reason) const;
+  std::optional<RevokeReason> kept_revocation(std::uint64_t tag) const {
+    return revocations_.empty() ? std::nullopt : revocations_[tag - first_tag_];
   }
 
  private:
@@ -64,6 +73,8 @@ class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
   std::vector<std::uint32_t> redelivered_;
   std::vector<std::uint32_t> delivery_count_;
   std::vector<std::uint64_t> offsets_;
+  std::vector<std::uint64_t> keys_;
+  mutable std::vector<std::optional<RevokeReason>> revocations_;  // empty, or one for each message
   // Caches the parsed form of each distinct message header in the batch. An entry is null until
   // header() first needs it.
   mutable std::vector<std::atomic<const MessageHeader*>> headers_;

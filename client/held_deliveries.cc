@@ -26,7 +26,7 @@ void HeldDeliveries::add(const Delivery& delivery) {
 
 void HeldDeliveries::release() {
   for (const Tags& tags : held_) {
-    consumer_->settle(session_, {tags.first, tags.last, v1::OUTCOME_RELEASE});
+    consumer_->release(session_, {tags.first, tags.last});
   }
   clear();
 }

@@ -21,6 +21,10 @@ void PrefetchWindow::on_taken(NumberRange tags) {
   waiting_ = false;
 }
 
+void PrefetchWindow::on_uncounted(NumberRange tags) {
+  size_ = valid_window(size_ - std::min<std::uint64_t>(size_, held_.remove(tags)));
+}
+
 void PrefetchWindow::on_delivered(std::uint64_t buffered) {
   // The broker exceeds the limit only if it has taken deliveries back, as the consumer timeout
   // does. Those would otherwise count as held, and enlarge the window, for the rest of the session.

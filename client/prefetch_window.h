@@ -32,6 +32,9 @@ class PrefetchWindow {
   /// Records that the application has asked for a message while none was buffered.
   void on_waiting() { waiting_ = true; }
 
+  /// Records that the broker has stopped counting deliveries whose jobs still occupy their threads.
+  /// The window shrinks by as many, because their replacements could not start.
+  void on_uncounted(NumberRange tags);
   /// Records a delivery, after which `buffered` messages wait for the application.
   void on_delivered(std::uint64_t buffered);
   /// Records that the broker has applied the limit `size`. The round trip lengthens the periods,

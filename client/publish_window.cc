@@ -43,23 +43,44 @@ Result<std::uint64_t> PublishWindow::publish(std::string_view header, std::strin
     SharedBytes copy = SharedBytes::from(std::string(body));
     Lock lock(mutex_);
     if (Status room = wait_for_room(lock, body.size(), may_wait); !room) return room.error();
-    return append_single(lock, header, std::move(copy), {});
+    return append_single(lock, header, std::move(copy), nullptr);
   }
   Lock lock(mutex_);
   if (Status room = wait_for_room(lock, body.size(), may_wait); !room) return room.error();
-  return append(lock, header, body, {});
+  return append(lock, header, body, nullptr);
 }
 
-Result<std::uint64_t> PublishWindow::publish(Message&& message, OnSettled on_settled,
-                                             bool may_wait) {
+Result<std::uint64_t> PublishWindow::publish(Message&& message, OnSettled on_settled, bool may_wait,
+                                             Receipt receipt) {
   const Result<std::string> wire = serialize_header(message.header);
   if (!wire) return wire.error();
+  if (on_settled && receipt == nullptr && JobScope::current(*this) != nullptr)
+    receipt = std::make_shared<std::atomic<bool>>(true);
+  Listener listener{std::move(on_settled), std::move(receipt)};
   Lock lock(mutex_);
   const std::size_t size = message.body.size();
   if (Status room = wait_for_room(lock, size, may_wait); !room) return room.error();
-  if (size < kSingleBytes) return append(lock, *wire, message.body, std::move(on_settled));
-  return append_single(lock, *wire, SharedBytes::from(std::move(message.body)),
-                       std::move(on_settled));
+  if (size < kSingleBytes) return append(lock, *wire, message.body, &listener);
+  return append_single(lock, *wire, SharedBytes::from(std::move(message.body)), &listener);
+}
+
+void PublishWindow::refuse(JobPublishes& job, const Error& error, const Receipt& receipt) {
+  const std::lock_guard lock(mutex_);
+  job.on_refused(error, receipt);
+}
+
+void PublishWindow::end_job(JobPublishes& job, JobPublishes::Done done) {
+  {
+    const std::lock_guard lock(mutex_);
+    job.on_return(std::move(done));
+    if (!job.is_finished()) return;
+  }
+  job.finish();
+}
+
+void PublishWindow::report_later(const Error& error) {
+  const std::lock_guard lock(mutex_);
+  rejections_.on_ignored(error);
 }
 
 Status PublishWindow::check_size(std::size_t body_bytes) const {
@@ -112,17 +133,23 @@ Status PublishWindow::wait_for_room(Lock& lock, std::size_t body_bytes, bool may
   return {};
 }
 
-std::uint64_t PublishWindow::number_message(std::size_t body_bytes, OnSettled on_settled) {
+std::uint64_t PublishWindow::number_message(std::size_t body_bytes, Listener* listener) {
   ++in_flight_messages_;
   in_flight_bytes_ += body_bytes;
-  if (on_settled) callbacks_.emplace(next_seq_, std::move(on_settled));
-  rejections_.on_publish(next_seq_);
+  if (listener != nullptr && listener->on_settled)
+    callbacks_.emplace(next_seq_, std::move(listener->on_settled));
+  if (JobScope* job = JobScope::current(*this)) {
+    rejections_.on_job_publish(next_seq_, job->publishes(),
+                               listener != nullptr ? std::move(listener->receipt) : nullptr);
+  } else {
+    rejections_.on_publish(next_seq_);
+  }
   return next_seq_++;
 }
 
 std::uint64_t PublishWindow::append(Lock& lock, std::string_view header, std::string_view body,
-                                    OnSettled on_settled) {
-  const std::uint64_t seq = number_message(body.size(), std::move(on_settled));
+                                    Listener* listener) {
+  const std::uint64_t seq = number_message(body.size(), listener);
   if (!open_) open_ = std::make_unique<PublishBatch>(seq, buffer_bytes_, buffers_);
   const bool was_ready = ready(*open_);
   open_->append(header, body);
@@ -139,8 +166,8 @@ std::uint64_t PublishWindow::append(Lock& lock, std::string_view header, std::st
 }
 
 std::uint64_t PublishWindow::append_single(Lock& lock, std::string_view header, SharedBytes body,
-                                           OnSettled on_settled) {
-  const std::uint64_t seq = number_message(body.size(), std::move(on_settled));
+                                           Listener* listener) {
+  const std::uint64_t seq = number_message(body.size(), listener);
   seal_open();
   open_ = std::make_unique<PublishBatch>(seq, 0, buffers_);
   open_->set_single(header, std::move(body));
@@ -209,6 +236,7 @@ std::uint64_t count_of(const std::vector<SeqRange>& ranges) {
 
 void PublishWindow::settle(const Settlement& settlement) {
   std::vector<Callback> callbacks;
+  std::vector<std::shared_ptr<JobPublishes>> jobs;
   std::shared_ptr<const std::function<void(const ConfirmEvent&)>> on_confirm;
   {
     const std::lock_guard lock(mutex_);
@@ -224,6 +252,7 @@ void PublishWindow::settle(const Settlement& settlement) {
     confirmed_total_ += confirmed;
     rejected_total_ += rejected;
     if (!callbacks_.empty()) callbacks = take_callbacks(settlement);
+    jobs = rejections_.take_finished();
     on_confirm = on_confirm_;
     if (publishers_waiting_ > 0 && is_quarter_free()) room_.notify_all();
   }
@@ -232,6 +261,8 @@ void PublishWindow::settle(const Settlement& settlement) {
     (*on_confirm)(
         {settlement.confirmed, settlement.unroutable, settlement.rejected, settlement.durability});
   }
+  // Before close() can see these messages as settled, so that it sends the jobs' acks.
+  for (const std::shared_ptr<JobPublishes>& job : jobs) job->finish();
   {
     const std::lock_guard lock(mutex_);
     settled_below_ = settlement.settled_below;
@@ -270,6 +301,7 @@ void PublishWindow::message_returned(const ReturnedMessage& message) {
   std::shared_ptr<const std::function<void(const ReturnedMessage&)>> on_return;
   {
     const std::lock_guard lock(mutex_);
+    rejections_.on_returned(message.seq, message.error);
     on_return = on_return_;
   }
   if (on_return && *on_return) (*on_return)(message);
@@ -292,7 +324,9 @@ Status PublishWindow::wait_for_confirms(std::chrono::milliseconds timeout) {
   Lock lock(mutex_);
   rejections_.begin_wait();
   const bool is_complete = wait_until_settled(lock, timeout);
-  if (std::optional<Error> rejection = rejections_.end_wait(is_complete))
+  JobScope* const scope = JobScope::current(*this);
+  JobPublishes* const job = scope != nullptr ? scope->publishes().get() : nullptr;
+  if (std::optional<Error> rejection = rejections_.end_wait(is_complete, job))
     return *std::move(rejection);
   if (is_complete) return {};
   const std::string open = counted(in_flight_messages_, "unconfirmed message");

@@ -48,8 +48,18 @@ class PublishWindow {
   /// false, returns NOT_ALLOWED instead of blocking. `header` is a serialized MessageHeader.
   Result<std::uint64_t> publish(std::string_view header, std::string_view body, bool may_wait);
   /// Moves a large body instead of copying it, but leaves `message` intact after an error.
-  /// `on_settled` may be empty.
-  Result<std::uint64_t> publish(Message&& message, OnSettled on_settled, bool may_wait);
+  /// `on_settled` may be empty. Within a job, a call of `on_settled` counts as receiving the
+  /// outcome, unless `receipt` is set.
+  Result<std::uint64_t> publish(Message&& message, OnSettled on_settled, bool may_wait,
+                                Receipt receipt = nullptr);
+
+  /// Records that a publish of `job` has failed before it got a sequence number.
+  void refuse(JobPublishes& job, const Error& error, const Receipt& receipt);
+  /// Records that the handler of `job` has returned. Calls `done` once its messages are confirmed
+  /// or rejected: inline, or later on the I/O thread.
+  void end_job(JobPublishes& job, JobPublishes::Done done);
+  /// Leaves a refusal that can no longer fail its job to wait_for_confirms() and close().
+  void report_later(const Error& error);
 
   Status wait_for_confirms(std::chrono::milliseconds timeout);
   /// Waits up to `timeout` for the outstanding confirms. Returns an error only if a message was
@@ -77,7 +87,7 @@ class PublishWindow {
   bool take(bool eager, std::vector<std::unique_ptr<PublishBatch>>& batches);
   void set_max_message_bytes(std::uint64_t bytes);
   /// Handles confirmed and rejected messages: stops counting them as in flight, runs the
-  /// application's callbacks, then wakes wait_for_confirms().
+  /// application's callbacks, settles the jobs that have waited, then wakes wait_for_confirms().
   void settle(const Settlement& settlement);
   void message_returned(const ReturnedMessage& message);
   /// Returns true if a publish() call is still blocked although it now has room. This happens
@@ -88,6 +98,11 @@ class PublishWindow {
 
  private:
   using Lock = std::unique_lock<std::mutex>;
+  /// The recipient of one message's outcome.
+  struct Listener {
+    OnSettled on_settled;
+    Receipt receipt;
+  };
 
   Status check_size(std::size_t body_bytes) const;
   bool has_room(std::size_t body_bytes) const;
@@ -97,10 +112,11 @@ class PublishWindow {
   bool wait_until_settled(Lock& lock, std::chrono::milliseconds timeout);
   /// Appends one message, releases `lock`, and wakes the I/O thread if necessary.
   std::uint64_t append(Lock& lock, std::string_view header, std::string_view body,
-                       OnSettled on_settled);
+                       Listener* listener);
   std::uint64_t append_single(Lock& lock, std::string_view header, SharedBytes body,
-                              OnSettled on_settled);
-  std::uint64_t number_message(std::size_t body_bytes, OnSettled on_settled);
+                              Listener* listener);
+  /// Assigns the next sequence number. Moves from `listener`, which may be null.
+  std::uint64_t number_message(std::size_t body_bytes, Listener* listener);
   void seal_open();
   bool ready(const PublishBatch& batch) const;
 

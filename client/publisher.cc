@@ -33,10 +33,25 @@ Result<std::uint64_t> Publisher::publish(
 std::future<Result<Confirmation>> Publisher::publish_confirmed(Message message) {
   auto promise = std::make_shared<std::promise<Result<Confirmation>>>();
   std::future<Result<Confirmation>> future = promise->get_future();
+  if (core_.is_inherited()) {
+    promise->set_value(inherited_error());
+    return future;
+  }
+  PublishWindow& window = core_.window();
+  JobScope* const job = JobScope::current(window);
+  const Receipt receipt = job != nullptr ? std::make_shared<std::atomic<bool>>(false) : nullptr;
+  const auto complete = [promise, receipt](const Result<Confirmation>& outcome) {
+    if (receipt == nullptr) return promise->set_value(outcome);
+    Result<Confirmation> watched = outcome;
+    watched.state_.is_read = receipt;
+    promise->set_value(watched);  // a move would mark the result as read
+  };
   const Result<std::uint64_t> seq =
-      publish(std::move(message),
-              [promise](const Result<Confirmation>& outcome) { promise->set_value(outcome); });
-  if (!seq) promise->set_value(seq.error());
+      window.publish(std::move(message), complete, !IoThread::is_current(), receipt);
+  if (!seq) {
+    if (job != nullptr) window.refuse(*job->publishes(), seq.error(), receipt);
+    complete(seq.error());
+  }
   return future;
 }
 

@@ -125,6 +125,9 @@ void Session::dispatch(IncomingFrame& frame, const WireMessage& message, TimePoi
     case v1::RouterFrame::kConsumerCancelled:
       parts_.consumers.on_cancelled(body.consumer_cancelled());
       break;
+    case v1::RouterFrame::kRevoked:
+      parts_.consumers.on_revoked(body.revoked());
+      break;
     case v1::RouterFrame::kCredit:
       parts_.publishes.grant(body.credit().granted_bytes());
       parts_.publishes.limit_in_flight(body.credit().window_bytes());

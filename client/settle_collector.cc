@@ -11,7 +11,7 @@ namespace {
 bool continues(const SettledRange& range, const SettledRange& next) {
   return range.last + 1 == next.first && range.outcome == next.outcome &&
          range.delay_ms == next.delay_ms && range.unseen == next.unseen &&
-         range.reason == next.reason;
+         range.was_revoked == next.was_revoked && range.reason == next.reason;
 }
 
 }  // namespace

@@ -16,6 +16,7 @@ struct SettledRange {
   std::uint64_t delay_ms = 0;  // redelivery delay for a requeue
   bool unseen = false;         // marks the release of messages that the application never had
   std::string reason = {};
+  bool was_revoked = false;  // see v1::SettledTags
   bool operator==(const SettledRange&) const = default;
 };
 

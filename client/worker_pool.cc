@@ -10,6 +10,8 @@
 
 #include "client/connection_core.h"
 #include "client/consumer_core.h"
+#include "client/job_publishes.h"
+#include "common/messages/failure_reason.h"
 
 namespace segue::client {
 
@@ -21,10 +23,10 @@ Status WorkerPool::serve(ConnectionCore& connection, const std::string& queue,
   }
   ConsumerOptions terms{.tag = options.tag};
   if (options.concurrency > PrefetchWindow::kMaxSize) terms.prefetch = options.concurrency;
-  Result<Consumer> consumer = connection.subscribe(queue, terms, {.is_worker_pool = true});
+  Result<Consumer> consumer = connection.subscribe(queue, terms, {.workers = options.concurrency});
   if (!consumer) return consumer.error();
 
-  WorkerPool pool(*consumer->core_, handler);
+  WorkerPool pool(*consumer->core_, connection.window(), handler);
   std::mutex mutex;
   std::condition_variable_any failed;
   std::optional<Error> failure;
@@ -45,49 +47,58 @@ Status WorkerPool::serve(ConnectionCore& connection, const std::string& queue,
   Status status = failure ? Status(*failure) : Status();
   lock.unlock();
   consumer->close();
-  return status;  // after the threads have finished their jobs
+  threads.clear();  // waits for the running jobs
+  consumer->core_->wait_for_jobs();
+  return status;
 }
 
 Error WorkerPool::work() {
   while (true) {
-    const Result<Delivery> job = next_job();
-    if (!job) return job.error();
-    if (!job->session_ended()) run(*job);
-    const std::lock_guard lock(mutex_);
-    running_.erase(running_.find(job->frame_->session()));
-    job_ended_.notify_one();
+    const Result<Deliveries> taken = next_job();
+    if (!taken) return taken.error();
+    run((*taken)[0]);
   }
 }
 
-Result<Delivery> WorkerPool::next_job() {
+Result<Deliveries> WorkerPool::next_job() {
+  if (consumer_.is_inherited()) return inherited_error();
   const std::lock_guard turn(turn_);
-  const Result<Deliveries> taken = consumer_.next_batch(1, std::chrono::milliseconds::max());
-  if (!taken) return taken.error();
-  const Delivery job = (*taken)[0];
-  const std::uint64_t session = job.frame_->session();
-  std::unique_lock lock(mutex_);
-  // The broker has requeued the jobs of an earlier session, and no longer reserves their groups.
-  if (job.frame_->client_keeps_order())
-    job_ended_.wait(lock, [&] { return running_.empty() || *running_.begin() == session; });
-  running_.insert(session);
-  return job;
+  return consumer_.next_batch(1, std::chrono::milliseconds::max());
 }
 
 void WorkerPool::run(const Delivery& job) {
-  std::optional<std::string> failure;
+  JobScope scope(window_);
+  const std::optional<std::string> failure = call_handler(job);
+  if (consumer_.is_inherited()) return;
+  if (consumer_.end_job(*job.frame_, job.tag())) {
+    if (!scope.has_publishes()) return;
+    window_.end_job(*scope.publishes(), [&window = window_](const std::optional<Error>& refusal) {
+      if (refusal) window.report_later(*refusal);
+    });
+  } else if (failure || !scope.has_publishes() || job.revoked()) {
+    settle(job, failure);
+  } else {
+    window_.end_job(*scope.publishes(), [job](const std::optional<Error>& refusal) {
+      settle(job, refusal.transform(&Error::to_string));
+    });
+  }
+}
+
+std::optional<std::string> WorkerPool::call_handler(const Delivery& job) {
   try {
     handler_(job);
+    return std::nullopt;
   } catch (const std::exception& error) {
-    failure = error.what();
+    return error.what();
   } catch (...) {
-    failure = "the handler threw an exception that is no std::exception";
+    return "the handler threw an exception that is no std::exception";
   }
-  if (!consumer_.holds(job.frame_->session(), job.tag())) return;
-  if (failure) {
-    job.requeue(*failure);
-  } else {
-    job.ack();
-  }
+}
+
+void WorkerPool::settle(const Delivery& job, const std::optional<std::string>& failure) {
+  SettledRange outcome{job.tag(), job.tag(), failure ? v1::OUTCOME_REQUEUE : v1::OUTCOME_ACK};
+  if (failure) outcome.reason = failure_reason(*failure);
+  job.frame_->consumer().settle_job(*job.frame_, outcome);
 }
 
 }  // namespace segue::client

@@ -87,7 +87,7 @@ if(SEGUE_SANITIZE MATCHES "thread")
   # Code that shares data between threads.
   segue_tests(smoke LIBRARIES segue_embedded_queue segue_client segue_common
     SOURCES client/publisher_test.cc client/consumer_test.cc client/connection_test.cc client/wakeup_test.cc
-            common/listener_test.cc
+            client/jobs_test.cc common/listener_test.cc
             storage/background_thread_test.cc storage/file_releaser_test.cc storage/wal_writer_test.cc
             storage/segment_prefetcher_test.cc storage/file_disk_data_center_test.cc storage/segmented_queue_test.cc
             storage/segmented_queue_wakeup_test.cc)

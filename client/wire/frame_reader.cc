@@ -58,6 +58,15 @@ bool read_numbers(const SharedBytes& packed, std::vector<Number>& numbers) {
   return true;
 }
 
+bool read_hashes(const SharedBytes& packed, std::vector<std::uint64_t>& hashes) {
+  constexpr std::size_t kSize = sizeof(std::uint64_t);
+  if (packed.size() % kSize != 0) return false;
+  hashes.reserve(packed.size() / kSize);
+  for (std::size_t at = 0; at < packed.size(); at += kSize)
+    hashes.push_back(load_le<std::uint64_t>(packed.data() + at));
+  return true;
+}
+
 bool read_batch(const SharedBytes& bytes, IncomingDeliver& deliver) {
   FieldReader reader(bytes);
   while (const std::uint32_t tag = reader.next()) {
@@ -71,6 +80,8 @@ bool read_batch(const SharedBytes& bytes, IncomingDeliver& deliver) {
       ok = reader.read(part) && read_numbers(part, deliver.delivery_count);
     } else if (tag == bytes_tag(v1::DeliveryBatch::kOffsetsFieldNumber)) {
       ok = reader.read(part) && read_numbers(part, deliver.offsets);
+    } else if (tag == bytes_tag(v1::DeliveryBatch::kKeysFieldNumber)) {
+      ok = reader.read(part) && read_hashes(part, deliver.keys);
     } else if (tag == varint_tag(v1::DeliveryBatch::kClientKeepsOrderFieldNumber)) {
       std::uint64_t flag = 0;
       ok = reader.read(flag);

@@ -17,6 +17,7 @@ struct IncomingDeliver {
   std::vector<std::uint32_t> redelivered;
   std::vector<std::uint32_t> delivery_count;
   std::vector<std::uint64_t> offsets;
+  std::vector<std::uint64_t> keys;
   bool client_keeps_order = false;
 };
 

@@ -53,6 +53,20 @@ struct DeclaredQueue {
   bool updated = false;
 };
 
+/// The numbers of messages that Admin::cancel_job() has cancelled, by their state.
+struct CancelledJobs {
+  /// Waiting for the delay that the publisher has set.
+  std::uint64_t delayed = 0;
+  /// Waiting for a consumer.
+  std::uint64_t ready = 0;
+  /// Waiting for the next attempt after a failure.
+  std::uint64_t in_backoff = 0;
+  /// Held by a consumer, whose delivery is now revoked.
+  std::uint64_t running = 0;
+
+  std::uint64_t total() const { return delayed + ready + in_backoff + running; }
+};
+
 /// Routes messages from an exchange to a queue or to another exchange.
 struct Binding {
   std::string exchange;
@@ -104,6 +118,13 @@ class Admin {
 
   /// Removes all ready messages from a queue. Returns the number removed.
   Result<std::uint64_t> purge_queue(const std::string& name);
+
+  /// Cancels every message of `queue` whose `message_id` property is `message_id`, which must not
+  /// be empty. A cancelled message is never delivered again, and a running job is revoked.
+  ///
+  /// Scans the whole queue, and returns once the cancellations are durable. The timeout applies to
+  /// each page of the scan. After an error, some messages may be cancelled; repeat the call.
+  Result<CancelledJobs> cancel_job(const std::string& queue, const std::string& message_id);
 
   /// Stops or restarts a queue's deliveries, also across restarts. Publishing continues. A pause
   /// that a policy sets stays in effect.

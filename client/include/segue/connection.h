@@ -75,10 +75,14 @@ class Connection {
   /// Runs `handler` for each message of `queue`, on `options.concurrency` threads. Blocks until a
   /// stop is requested. It then releases the prefetched messages, and waits for the running jobs.
   ///
-  /// Acknowledges a message when the handler returns. If the handler throws, requeues the message
-  /// with the exception's text as its reason, after the queue's retry backoff or else 1 to 60
-  /// seconds. The handler may also settle the message itself. Never runs two jobs of one message
-  /// group at once, unless one has outlasted its consumer timeout. Returns an error if the
+  /// Acknowledges a message once the handler has returned, and the messages that it has published
+  /// on its own thread through this connection are confirmed. If the handler throws, or has not
+  /// received the rejection of such a message, requeues the message with that error as its reason,
+  /// after the queue's retry backoff or else 1 to 60 seconds. The handler may also settle the
+  /// message itself.
+  ///
+  /// A revoked job (see Delivery::revoked()) is released instead, and is not started if it is still
+  /// buffered. Never runs two jobs of one message group at once. Returns an error if the
   /// subscription or the connection ends before the stop.
   Status serve(const std::string& queue, const ServeOptions& options,
                const Consumer::Handler& handler);

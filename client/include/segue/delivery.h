@@ -5,6 +5,7 @@
 #include <future>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string_view>
 
 #include "segue/message.h"
@@ -13,6 +14,15 @@
 namespace segue::client {
 
 class DeliveredFrame;
+
+/// Why a delivery no longer belongs to its consumer.
+enum class RevokeReason : std::uint8_t {
+  kTimedOut,      // the consumer timeout has requeued the message
+  kCancelled,     // a client or an operator has cancelled the job, which is never redelivered
+  kQueueDeleted,  // the message was deleted with its queue
+  kRequeued,      // the message is back in its queue, for example because a node has failed
+  kSessionEnded,  // see Delivery::session_ended()
+};
 
 /// A handle to one delivered message. Cheap to copy and thread-safe. Returned views stay valid
 /// while any copy, or the Deliveries it came from, exists.
@@ -39,6 +49,16 @@ class Delivery {
   /// Returns true once the session of this delivery has ended. Settling then has no effect, and the
   /// broker may have given the message to another consumer, so a long job can stop early.
   bool session_ended() const;
+  /// Returns the reason if the delivery was taken away, so that its job can stop early. Settle it
+  /// anyway, because a cancelled job blocks its message group until then. A delivery with `no_ack`
+  /// is never revoked.
+  std::optional<RevokeReason> revoked() const;
+  /// Returns a token that is stopped if the delivery is revoked before it is settled.
+  ///
+  /// A std::stop_callback runs on the I/O thread, without any lock of the library. It should return
+  /// quickly, and calls that would block fail there with NOT_ALLOWED. If the token is already
+  /// stopped, the callback runs in its constructor instead.
+  std::stop_token stop_token() const;
 
   /// Acknowledges the message, which removes it from the queue. Does nothing with `no_ack`.
   void ack() const;
@@ -61,7 +81,7 @@ class Delivery {
   /// is never redelivered.
   ///
   /// Fails with DISCONNECTED if the session ends first, in which case redelivery is possible, and
-  /// with PRECONDITION_FAILED if the message was already settled.
+  /// with PRECONDITION_FAILED if the message was already settled or requeued.
   std::future<Status> ack_confirmed() const;
 
  private:

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -58,6 +59,22 @@ struct Confirmation {
   Durability durability = Durability::kUnknown;
 };
 
+/// Tells serve() whether a handler has read the future of a publish: std::future::get() moves the
+/// result, and that sets `is_read`.
+template <>
+struct detail::ResultState<Confirmation> {
+  ResultState() = default;
+  ResultState(const ResultState&) = default;
+  ResultState(ResultState&& other) noexcept {
+    if (other.is_read) *other.is_read = true;
+  }
+  ResultState& operator=(const ResultState&) = default;
+  ResultState& operator=(ResultState&&) = default;
+  ~ResultState() = default;
+
+  std::shared_ptr<std::atomic<bool>> is_read;
+};
+
 /// A mandatory message that matched no queue. `header` and `body` are valid only during the handler
 /// call.
 struct ReturnedMessage {
@@ -104,8 +121,9 @@ class Publisher {
   ///
   /// Fails if a message of the calling thread was rejected since that thread's previous call. Also
   /// fails with another thread's rejection that nobody has seen, unless that thread is waiting too.
-  /// Returns TIMEOUT if messages are still unconfirmed after `timeout`, or CLOSED. Must not be
-  /// called from a confirm handler.
+  /// The rejections of a job of Connection::serve() are reported only within that job. Returns
+  /// TIMEOUT if messages are still unconfirmed after `timeout`, or CLOSED. Must not be called from
+  /// a confirm handler.
   Status wait_for_confirms(std::chrono::milliseconds timeout = std::chrono::seconds(30));
 
   /// Sets the handler for confirms and rejections, replacing any previous one. Set it before

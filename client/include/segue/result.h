@@ -8,8 +8,16 @@
 
 namespace segue::client {
 
+class Publisher;
+
 /// Prints a diagnostic and aborts. Called for value() on a failure or error() on a success.
 [[noreturn]] void result_misused(const Error* error);
+
+namespace detail {
+/// Extra state of a Result<T>, which only the library uses. Empty for most types.
+template <typename T>
+struct ResultState {};
+}  // namespace detail
 
 /// Holds either a value or an Error. The library reports failures this way instead of throwing.
 template <typename T>
@@ -47,12 +55,14 @@ class [[nodiscard]] Result {
   }
 
  private:
+  friend class Publisher;
   void require_value() const {
     if (!is_ok()) result_misused(&error_);
   }
 
   std::optional<T> value_;
   Error error_;
+  [[no_unique_address]] detail::ResultState<T> state_{};
 };
 
 /// Success without a value, or an Error.

@@ -190,7 +190,9 @@ def test_the_worker_extends_a_job_that_outlasts_the_timeout(project, cluster, co
     eventually(lambda: unfinished_jobs(connection) == 0)
 
 
-def test_the_worker_abandons_a_job_whose_session_has_ended(project, cluster, proxy):
+@pytest.mark.parametrize("flag", ["revoked", "session_ended"])
+def test_the_worker_abandons_a_job_whose_session_has_ended(project, cluster, proxy, flag):
+    project.edit("worker.py", "job.revoked", f"job.{flag}")
     project.environment["SEGUE_ROUTER"] = proxy.endpoint
     start_worker(project, cluster, 1000)
     proxy.disconnect()

@@ -1,4 +1,5 @@
-// Drives the C++ client for ../python/test_scenarios.py, which describes the commands.
+// Drives the C++ client. ../python/test_scenarios.py and test_job_outcomes.py describe the
+// commands.
 
 #include <malloc.h>
 #include <poll.h>
@@ -6,6 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <condition_variable>
 #include <iostream>
 #include <iterator>
 #include <mutex>
@@ -29,6 +31,18 @@ T take(Result<T> result) {
 milliseconds timeout(const Words& words, std::size_t index) {
   if (index >= words.size() || words[index] == "inf") return milliseconds::max();
   return milliseconds(static_cast<int>(1000 * std::stod(words[index])));
+}
+
+/// Waits for the delivery's stop token, and returns the reason of its revocation or "no".
+std::string await_revocation(const Delivery& delivery, milliseconds limit) {
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  const std::stop_token token = delivery.stop_token();
+  std::condition_variable_any().wait_for(lock, token, std::min<milliseconds>(limit, 1h),
+                                         [] { return false; });
+  if (!token.stop_requested()) return "no";
+  const Words names = {"TIMED_OUT", "CANCELLED", "QUEUE_DELETED", "REQUEUED", "SESSION_ENDED"};
+  return names.at(static_cast<std::size_t>(delivery.revoked().value()));
 }
 
 class Driver {
@@ -104,6 +118,22 @@ class Driver {
       take(served_.get());
     } else if (command == "ended") {
       return held_.back().session_ended() ? "yes" : "no";
+    } else if (command == "revoked") {
+      return await_revocation(held_.back(), timeout(words, 1));
+    } else if (command == "get") {
+      return std::string(held_.emplace_back(take(connection_->get(words.at(1))).value()).body());
+    } else if (command == "unsubscribe") {
+      consumer_->close();
+    } else if (command == "confirm") {
+      take(held_.back().ack_confirmed().get());
+    } else if (command == "cancel") {
+      const std::string id = words.size() > 2 ? words[2] : "";
+      const CancelledJobs jobs = take(connection_->admin().cancel_job(words.at(1), id));
+      return std::to_string(jobs.delayed) + " " + std::to_string(jobs.ready) + " " +
+             std::to_string(jobs.in_backoff) + " " + std::to_string(jobs.running);
+    } else if (command == "finish") {
+      is_finishing_ = true;
+      is_finishing_.notify_all();
     } else if (command == "poll") {
       pollfd item{.fd = take(consumer_->descriptor()), .events = POLLIN, .revents = 0};
       return poll(&item, 1, static_cast<int>(timeout(words, 1).count())) ? "readable" : "TIMEOUT";
@@ -135,11 +165,36 @@ class Driver {
     const std::string action = body.substr(name.size() + 1);
     record("+" + name, jobs_);
     std::this_thread::sleep_for(action == "slow" ? 1000ms : 10ms);
+    if (action == "watch" || action == "hold")
+      record(name + "=" + await_revocation(job, is_finishing_ ? 0ms : 1h), jobs_);
+    if (action == "hold") is_finishing_.wait(false);
+    if (const std::size_t at = action.find('>'); at != std::string::npos)
+      publish_result(job, action.substr(0, at), action.substr(at + 1));
     record("-" + name, jobs_);
     if (action == "crash") _exit(1);
     if (action == "reject") job.reject("unwanted");
     if (action == "fail" || (action == "once" && job.delivery_count() == 0))
       throw std::runtime_error("attempt " + std::to_string(job.delivery_count()));
+  }
+
+  void publish_result(const Delivery& job, const std::string& how, const std::string& target) {
+    Publisher& publisher = connection_->publisher();
+    Message result = Message::to_queue(target, std::string(job.body()));
+    if (how == "mandatory") {
+      result.header.exchange = target;
+      result.header.mandatory = true;
+    }
+    if (how == "store") {
+      (void)publisher.publish_confirmed(result).get();
+    } else if (how == "unread") {
+      publisher.publish_confirmed(result).wait();
+    } else if (how == "thread") {
+      std::thread([&] { (void)publisher.publish(result); }).join();
+    } else {
+      (void)publisher.publish(result);
+    }
+    if (how == "wait" && !publisher.wait_for_confirms()) record("refused", jobs_);
+    if (how == "ack") job.ack();
   }
 
   void connect(const Words& words) {
@@ -193,6 +248,7 @@ class Driver {
   std::optional<Requester> requester_;
   std::optional<Consumer> consumer_;
   std::vector<Delivery> held_;
+  std::atomic<bool> is_finishing_{false};
   std::stop_source stop_;
   std::future<Status> served_;
 };

@@ -1,4 +1,4 @@
-"""Drives the Python client for ../python/test_scenarios.py, which describes the commands."""
+"""Drives the Python client. ../python/test_scenarios.py and test_job_outcomes.py describe the commands."""
 
 import gc
 import os
@@ -12,10 +12,15 @@ from concurrent.futures import ThreadPoolExecutor
 import segue
 
 
+def await_revocation(delivery: segue.Delivery, seconds: float) -> str:
+    return delivery.revoke_reason.name if delivery.wait_revoked(seconds) else "no"
+
+
 class Driver:
     def __init__(self):
         self.connection = self.consumer = None
         self.held, self.seen, self.job_log = [], [], []
+        self.finishing = threading.Event()
 
     def run(self, command, *arguments):
         try:
@@ -97,6 +102,12 @@ class Driver:
         name, action = job.body.decode().split(":")
         self.job_log.append("+" + name)
         time.sleep(1 if action == "slow" else 0.01)
+        if action in ("watch", "hold"):
+            self.job_log.append(f"{name}={await_revocation(job, 0 if self.finishing.is_set() else 3600)}")
+        if action == "hold":
+            self.finishing.wait()
+        if ">" in action:
+            self.publish_result(job, *action.split(">"))
         self.job_log.append("-" + name)
         if action == "crash":
             os._exit(1)
@@ -104,6 +115,45 @@ class Driver:
             job.reject("unwanted")
         if action == "fail" or (action == "once" and not job.delivery_count):
             raise RuntimeError(f"attempt {job.delivery_count}")
+
+    def publish_result(self, job: segue.Delivery, how: str, target: str) -> None:
+        if how == "store":
+            self.run("store", target, job.body)
+        elif how == "mandatory":
+            self.connection.publish(target, job.body, exchange=target, mandatory=True)
+        elif how == "thread":
+            self.thread("publish", target, job.body)
+        else:
+            self.publish(target, job.body)
+        if how == "unread":
+            time.sleep(0.1)
+        if how == "wait" and self.run("wait") != "ok":
+            self.job_log.append("refused")
+        if how == "ack":
+            job.ack()
+
+    def finish(self) -> None:
+        self.finishing.set()
+
+    def revoked(self, seconds: str = "inf") -> str:
+        return await_revocation(self.held[-1], float(seconds))
+
+    def get(self, queue: str) -> str:
+        self.held.append(self.connection.get(queue))
+        return self.held[-1].body.decode()
+
+    def unsubscribe(self) -> None:
+        self.consumer.close()
+
+    def confirm(self) -> None:
+        self.connection.ack_confirmed(self.held[-1])
+
+    def cancel(self, queue: str, message_id: str = "") -> str:
+        try:
+            jobs = self.connection.cancel_job(queue, message_id)
+        except ValueError:
+            return "INVALID_ARGUMENT"
+        return f"{jobs.delayed} {jobs.ready} {jobs.in_backoff} {jobs.running}"
 
     def jobs(self):
         return " ".join(self.job_log)
