@@ -25,15 +25,19 @@ constexpr const char* kBrowseDescription =
     "Includes unacknowledged messages, and may include messages published while the command "
     "runs.\n\n"
     "Each message takes two lines. The first shows its position in the queue, exchange, routing "
-    "key, size, state (ready, unsettled or backoff), delivery count, due time (with --delayed) and "
-    "properties. The second shows the body, with "
-    "unprintable bytes escaped as \\xNN. A dead letter has a line with its cause in between. "
-    "--ndjson uses the format of `segue consume --ndjson` and "
-    "adds the \"position\", the \"state\" and the due time (\"due_ms\", in Unix milliseconds).\n\n"
+    "key, size, state (ready, unsettled or backoff), delivery count, next attempt (in backoff), "
+    "due "
+    "time (with --delayed) and properties. The second shows the body, with unprintable bytes "
+    "escaped as \\xNN. Lines in between show the last failure reason and the cause of a dead "
+    "letter. "
+    "--ndjson uses the format of `segue consume --ndjson`, and adds \"position\", \"state\", "
+    "\"failure_reason\", and \"next_attempt_ms\" or \"due_ms\" in Unix milliseconds.\n\n"
+    "Delayed messages appear only with --delayed or --filter state=delayed.\n\n"
     "Exits with 3 if no message matches, and with 1 if some messages are corrupt on disk.\n\n"
     "Examples:\n"
     "  segue browse orders --count 10\n"
     "  segue browse reminders --delayed    # positions for `segue queue cancel-delayed`\n"
+    "  segue browse orders --filter state=backoff\n"
     "  segue browse orders-dlq --filter reason=rejected --filter header.tenant=acme\n"
     "  segue browse orders-dlq --filter error=TimeoutError\n"
     "  segue browse orders --ndjson | jq -r .properties.message_id\n";
@@ -49,7 +53,11 @@ std::string death_line(const v1::Properties& properties) {
 
 class BrowseCommand final : public SessionCommand {
  public:
-  Status check(const OptionTable& /*options*/) override { return filter_.add(filters_); }
+  Status check(const OptionTable& /*options*/) override {
+    SEGUE_RETURN_IF_ERROR(filter_.add(filters_));
+    if (filter_.admits_only_delayed()) delayed_ = true;
+    return {};
+  }
 
  protected:
   void declare_options(OptionTable& options) override {
@@ -69,7 +77,8 @@ class BrowseCommand final : public SessionCommand {
     QueueScan scan(session, {.queue = queue_,
                              .filter = filter_,
                              .start = {.is_in_delayed = delayed_, .after = after_},
-                             .only_delayed = delayed_});
+                             .only_delayed = delayed_,
+                             .needs_bodies = !headers_only_});
     std::uint64_t shown = 0;
     while (scan.has_more() && shown < max_) {
       if (console.stop_requested()) return kExitInterrupted;
@@ -92,9 +101,16 @@ class BrowseCommand final : public SessionCommand {
     const std::string_view body = entry.message.body.view();
     const std::string_view state = entry.state ? state_name(*entry.state) : "";
     if (ndjson_) {
-      BrowsedMessage message{entry.position, header.exchange,     header.routing_key,
-                             std::nullopt,   body.size(),         std::nullopt,
-                             state,          entry.delivery_count};
+      BrowsedMessage message{entry.position,
+                             header.exchange,
+                             header.routing_key,
+                             std::nullopt,
+                             entry.body_bytes,
+                             std::nullopt,
+                             state,
+                             entry.delivery_count,
+                             entry.next_attempt_ms,
+                             entry.failure_reason};
       if (delayed_) message.due_ms = entry.due_ms;
       if (!headers_only_) message.body = body;
       return browsed_line(queue_, message, header.properties);
@@ -102,13 +118,17 @@ class BrowseCommand final : public SessionCommand {
     std::string text = fmt::format("#{}", entry.position);
     if (!header.exchange.empty()) text += "  exchange " + printable(header.exchange);
     text += "  key " + printable(header.routing_key);
-    text += fmt::format("  {} B", body.size());
+    text += fmt::format("  {} B", entry.body_bytes);
     if (entry.state) text += fmt::format("  {}  delivery count {}", state, entry.delivery_count);
+    if (entry.next_attempt_ms != 0) append_time(text += "  next attempt ", entry.next_attempt_ms);
     if (delayed_) append_time(text += "  due ", entry.due_ms);
     if (!(header.properties == client::Properties())) {
       text += "  " + properties_text(header.properties);
     }
-    text += '\n' + death_line(entry.message.header.properties());
+    text += '\n';
+    if (!entry.failure_reason.empty())
+      text += fmt::format("  last failure: {}\n", printable(entry.failure_reason));
+    text += death_line(entry.message.header.properties());
     if (!headers_only_) text += fmt::format("  {}\n", printable(body));
     return text;
   }

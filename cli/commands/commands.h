@@ -25,6 +25,7 @@ CommandEntry cluster_apply_command();
 CommandEntry cluster_recover_command();
 std::vector<CommandEntry> queue_commands();
 CommandEntry purge_command();
+CommandEntry retry_command();
 CommandEntry cancel_delayed_command();
 std::vector<CommandEntry> position_commands();
 std::vector<CommandEntry> exchange_commands();

@@ -105,7 +105,9 @@ class ExportCommand final : public SessionCommand {
     if (!queue.available()) return Status(Code::kShardUnavailable, "its node does not answer");
     if (remove_ && queue.has_stream())
       return Status(Code::kPreconditionFailed, "it is a stream, which keeps its messages");
-    SEGUE_RETURN_IF_ERROR(QueueScan(session, {.queue = queue_, .page_bytes = 1}).next(1).status());
+    QueueScan first(session,
+                    {.queue = queue_, .filter = filter_, .needs_bodies = false, .page_bytes = 1});
+    SEGUE_RETURN_IF_ERROR(first.next(1).status());
     if (remove_ && !force_) SEGUE_RETURN_IF_ERROR(check_reach(session, queue_, filter_));
     return queue;
   }

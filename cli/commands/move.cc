@@ -175,7 +175,8 @@ class MoveCommand final : public SessionCommand {
     QueueScan scan(session, {.queue = source_,
                              .filter = options_.filter,
                              .start = {.is_in_delayed = true},
-                             .only_delayed = true});
+                             .only_delayed = true,
+                             .needs_bodies = false});
     std::uint64_t count = 0;
     while (scan.has_more() && !console.stop_requested()) {
       const Result<Matches> matches = scan.next(UINT64_MAX);

@@ -1,4 +1,5 @@
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <string>
 #include <vector>
@@ -21,19 +22,26 @@ constexpr const char* kPurgeDescription =
     "Removes the messages that are ready or in retry backoff. Messages that a consumer holds are "
     "kept.\n\n"
     "With --filter, removes only the matching messages, and also matching delayed ones. The other "
-    "messages and the consumers are not affected. The command can be interrupted and repeated. "
+    "messages are not affected. The command can be interrupted and repeated. "
     "It exits with 1 if a match may remain, for example because a consumer holds it. A negated "
-    "filter "
-    "that matches every message removes nothing without --force.\n\n"
+    "filter that matches every message removes nothing without --force.\n\n"
+    "--running also cancels the matching jobs that consumers hold. They are never redelivered, and "
+    "native clients tell their handlers to stop. It requires a filter; state=unsettled selects all "
+    "running jobs.\n\n"
     "Examples:\n"
     "  segue queue purge orders\n"
     "  segue queue purge orders --filter key=customer-42 --dry-run\n"
+    "  segue queue purge renders --filter message-id=job-17 --running\n"
     "  segue queue purge orders-dlq --filter dead-before=7d\n";
 
 class PurgeCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
     SEGUE_RETURN_IF_ERROR(filter_.add(expressions_));
+    if (running_ && filter_.empty()) {
+      return usage_error(
+          "--running requires --filter; to cancel all running jobs, add --filter state=unsettled");
+    }
     return filter_.check_values();
   }
 
@@ -42,6 +50,7 @@ class PurgeCommand final : public SessionCommand {
     options.positional(name_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
     options.list(expressions_,
                  {"filter", 'f', "EXPR", "remove only matching messages (repeatable)"});
+    options.flag(running_, {"running", 0, "", "also cancel the matches that consumers hold"});
     options.flag(dry_run_, {"dry-run", 0, "", "print the number without removing anything"});
     options.flag(force_, {"force", 0, "", kForceHelp});
     declare_json(options);
@@ -89,18 +98,20 @@ class PurgeCommand final : public SessionCommand {
       if (console.stop_requested()) return kExitInterrupted;
       return failed(console, session.error_of(meant));
     }
-    QueueScan scan(session, {.queue = name_, .filter = filter_, .start = {.is_in_delayed = true}});
-    QueueRemover remover(session, name_, filter_, dry_run_);
+    QueueScan scan(session, {.queue = name_,
+                             .filter = filter_,
+                             .start = {.is_in_delayed = true},
+                             .needs_bodies = false});
+    QueueRemover remover(session, name_, filter_, dry_run_,
+                         running_ ? QueueRemover::Running::kCancel : QueueRemover::Running::kKeep);
     const QueueRemover::Counts& counts = remover.counts();
-    Status status;
-    while (status && scan.has_more() && !console.stop_requested()) {
-      Result<Matches> matches = scan.next(UINT64_MAX);
-      status = matches ? remover.purge(*matches) : matches.status();
-      show_scan_progress(console, counts.removed, dry_run_ ? "found" : "purged", scan);
-    }
-    console.end_progress();
+    const Status status = act_on_matches(
+        console, scan, [&](Matches& matches) { return remover.purge(matches); }, counts.removed,
+        dry_run_ ? "found" : "purged");
     if (status || scan.scanned() > 0) print(console, counts);
     note_skipped(console, counts.held, scan.unmatchable());
+    if (counts.held > 0 && !running_)
+      console.note("segue: add --running to cancel the jobs that consumers hold");
     note_messages(console, counts.unknown, "may or may not have been purged; repeat the command");
     if (!status) return failed(console, session.error_of(status));
     if (scan.has_more()) return kExitInterrupted;
@@ -115,15 +126,17 @@ class PurgeCommand final : public SessionCommand {
       json.begin_object().field("queue", name_).field("messages", counts.removed);
       if (dry_run_ || !filter_.empty()) {
         json.field("dry_run", dry_run_).field("delayed", counts.delayed);
+        json.field("running", counts.running);
         json.field("held", counts.held).field("unknown", counts.unknown);
       }
       console.write(json.end_object().take() + "\n");
     } else {
-      console.write(fmt::format(
-          "{} {}purged from {}{}\n", counted(counts.removed, "message"),
-          dry_run_ ? "would be " : "", printable(name_),
-          counts.delayed == 0 ? ""
-                              : fmt::format(", including {} delayed", grouped(counts.delayed))));
+      std::vector<std::string> parts;
+      if (counts.delayed > 0) parts.push_back(grouped(counts.delayed) + " delayed");
+      if (running_) parts.push_back(grouped(counts.running) + " running");
+      console.write(fmt::format("{} {}purged from {}{}{}\n", counted(counts.removed, "message"),
+                                dry_run_ ? "would be " : "", printable(name_),
+                                parts.empty() ? "" : ", including ", fmt::join(parts, " and ")));
     }
     console.flush();
   }
@@ -131,6 +144,7 @@ class PurgeCommand final : public SessionCommand {
   std::string name_;
   std::vector<std::string> expressions_;
   MessageFilter filter_;
+  bool running_ = false;
   bool dry_run_ = false;
   bool force_ = false;
 };

@@ -467,6 +467,7 @@ std::vector<CommandEntry> queue_commands() {
        "  segue queue delete old-1 old-2 --if-empty\n",
        make_command<QueueDelete>},
       purge_command(),
+      retry_command(),
   };
 }
 

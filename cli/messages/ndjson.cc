@@ -139,8 +139,9 @@ Status read_member(client::Message& to, const std::string& name, const JsonValue
     to.header.mandatory = *truth;
     return Status::ok();
   }
-  for (const std::string_view ignored : {"queue", "redelivered", "delivery_count", "offset",
-                                         "position", "due_ms", "state", "payload_bytes"}) {
+  for (const std::string_view ignored :
+       {"queue", "redelivered", "delivery_count", "offset", "position", "due_ms", "state",
+        "payload_bytes", "next_attempt_ms", "failure_reason"}) {
     if (name == ignored) return Status::ok();
   }
   return wrong_line(
@@ -245,6 +246,8 @@ std::string browsed_line(const std::string& queue, const BrowsedMessage& message
   if (message.due_ms) json.field("due_ms", *message.due_ms);
   if (!message.state.empty())
     json.field("state", message.state).field("delivery_count", message.delivery_count);
+  if (message.next_attempt_ms != 0) json.field("next_attempt_ms", message.next_attempt_ms);
+  if (!message.failure_reason.empty()) json.field("failure_reason", message.failure_reason);
   json.field("payload_bytes", message.body_bytes);
   if (message.body) write_body(json, *message.body);
   json.end_object();

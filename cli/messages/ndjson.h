@@ -48,9 +48,11 @@ struct BrowsedMessage {
   std::optional<std::int64_t> due_ms;  // the Unix time at which a delayed message becomes due
   std::string_view state = {};         // empty omits it and the delivery count
   std::uint64_t delivery_count = 0;
+  std::int64_t next_attempt_ms = 0;      // the Unix time at which a retry backoff ends; 0 omits it
+  std::string_view failure_reason = {};  // empty omits it
 };
-/// Formats a message as a JSON line for `segue browse`. The line adds the fields "position",
-/// "due_ms", "state" and "payload_bytes", which `segue publish --ndjson` ignores.
+/// Formats a message as a JSON line for `segue browse`. `segue publish --ndjson` ignores the fields
+/// that the line adds, such as "position" and "state".
 std::string browsed_line(const std::string& queue, const BrowsedMessage& message,
                          const client::Properties& properties);
 /// Formats the properties that are set as a JSON object.

@@ -46,4 +46,16 @@ void show_scan_progress(Console& console, std::uint64_t count, std::string_view 
       fmt::format("{} {}, {} scanned", grouped(count), done, counted(scan.scanned(), "message")));
 }
 
+Status act_on_matches(Console& console, QueueScan& scan, const std::function<Status(Matches&)>& act,
+                      const std::uint64_t& count, std::string_view done) {
+  Status status;
+  while (status && scan.has_more() && !console.stop_requested()) {
+    Result<Matches> matches = scan.next(UINT64_MAX);
+    status = matches ? act(*matches) : matches.status();
+    show_scan_progress(console, count, done, scan);
+  }
+  console.end_progress();
+  return status;
+}
+
 }  // namespace segue::cli

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string_view>
 
 #include "cli/terminal/console.h"
@@ -22,5 +23,9 @@ inline constexpr const char* kForceHelp = "continue if a negated filter matches 
 /// Updates the progress line. `done` is a word such as "moved".
 void show_scan_progress(Console& console, std::uint64_t count, std::string_view done,
                         const QueueScan& scan);
+/// Passes the matches to `act` until the scan ends, fails or is interrupted. The progress line
+/// shows `count`, which `act` increases, and the word `done`.
+Status act_on_matches(Console& console, QueueScan& scan, const std::function<Status(Matches&)>& act,
+                      const std::uint64_t& count, std::string_view done);
 
 }  // namespace segue::cli

@@ -52,6 +52,11 @@ class BrowseCursor {
   void select_page(v1::Browse& browse) const;
   /// Moves past `page`, which must be the answer to the request of select_page().
   Step advance(const v1::BrowseOk& page);
+  /// Returns to a point within the last page.
+  void rewind(const ScanCursor& start) {
+    next_ = start;
+    has_more_ = true;
+  }
 
  private:
   Options options_;

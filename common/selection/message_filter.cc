@@ -16,6 +16,7 @@
 #include "common/json/reader/field_json.h"
 #include "common/messages/redrive.h"
 #include "common/names/mqtt_topics.h"
+#include "common/proto_helpers/message_state.h"
 #include "common/text/number_format.h"
 #include "common/text/spaces.h"
 #include "common/text/time_text.h"
@@ -24,20 +25,19 @@ namespace segue {
 
 namespace {
 
-constexpr std::array<std::string_view, 19> kFilterFields = {
-    "exchange", "routing-key", "key",         "text",         "reason",           "last-reason",
+/// The fields that can be compared without a message's body.
+constexpr std::array<std::string_view, 19> kFieldsWithoutBody = {
+    "exchange", "routing-key", "key",         "state",        "reason",           "last-reason",
     "error",    "dead-since",  "dead-before", "content-type", "content-encoding", "correlation-id",
     "reply-to", "message-id",  "group-id",    "type",         "user-id",          "app-id",
     "priority"};
 
+constexpr std::array<std::string_view, 4> kStates = {
+    state_name(v1::BrowseOk::STATE_READY), state_name(v1::BrowseOk::STATE_UNSETTLED),
+    state_name(v1::BrowseOk::STATE_IN_BACKOFF), kDelayedState};
+
 constexpr std::array<std::string_view, 4> kDeathReasons = {"rejected", "expired", "maxlen",
                                                            "delivery_limit"};
-
-std::string known_fields() {
-  std::string names = "header.NAME";
-  for (const std::string_view field : kFilterFields) names += ", " + std::string(field);
-  return names;
-}
 
 std::string property_text(std::string_view field, const v1::Properties& properties) {
   if (field == "content-type") return properties.content_type();
@@ -96,6 +96,7 @@ const char* const kFilterHelp =
     "  FIELD=VALUE, FIELD!=VALUE               compare a field\n"
     "  key=VALUE                               the group id, or what x-key-source names\n"
     "  text=VALUE                              VALUE occurs in the body, an id or a header\n"
+    "  state=VALUE                             ready, unsettled, backoff or delayed\n"
     "  reason=VALUE, last-reason=VALUE         why it was first or last dead-lettered\n"
     "  error=VALUE                             VALUE occurs in a consumer's reason\n"
     "  dead-since=TIME, dead-before=TIME       when it was dead-lettered\n"
@@ -179,8 +180,11 @@ struct MessageFilter::Parser {
       condition.name = std::move(name);
     } else {
       condition.field = word();
-      if (!std::ranges::contains(kFilterFields, condition.field))
-        return syntax_error(begin, "one of " + known_fields());
+      if (condition.field != "text" &&
+          !std::ranges::contains(kFieldsWithoutBody, condition.field)) {
+        return syntax_error(begin, fmt::format("one of header.NAME, {}, text",
+                                               fmt::join(kFieldsWithoutBody, ", ")));
+      }
     }
     skip_spaces();
     if (condition.field == "header" && at == text.size()) {
@@ -202,6 +206,8 @@ struct MessageFilter::Parser {
     const std::size_t value_at = at;
     SEGUE_ASSIGN_OR_RETURN(value_text, value(condition.text_only));
     condition.value = std::move(value_text);
+    if (condition.field == "state" && !std::ranges::contains(kStates, condition.value))
+      return syntax_error(value_at, fmt::format("one of {}", fmt::join(kStates, ", ")));
     if (!condition.field.starts_with("dead-")) return condition;
     const std::optional<std::int64_t> time_ms = filter_time_ms(condition.value);
     if (!time_ms) {
@@ -233,8 +239,41 @@ void MessageFilter::require(std::string field, std::string value) {
   if (!value.empty()) conditions_.push_back({.field = std::move(field), .value = std::move(value)});
 }
 
+MessageFilter MessageFilter::only_in_backoff() const {
+  // Test the state first, so that no other message is reported for an unknown key.
+  MessageFilter filter;
+  filter.require("state", std::string(state_name(v1::BrowseOk::STATE_IN_BACKOFF)));
+  filter.conditions_.insert(filter.conditions_.end(), conditions_.begin(), conditions_.end());
+  return filter;
+}
+
 bool MessageFilter::has_negation() const {
-  return std::ranges::any_of(conditions_, &Condition::negated);
+  return std::ranges::any_of(conditions_, [](const Condition& condition) {
+    return condition.negated && condition.field != "state";
+  });
+}
+
+bool MessageFilter::ignores_bodies() const {
+  return std::ranges::all_of(conditions_, [](const Condition& condition) {
+    return condition.field == "header" ||
+           std::ranges::contains(kFieldsWithoutBody, condition.field);
+  });
+}
+
+bool MessageFilter::tests_state() const {
+  return std::ranges::contains(conditions_, "state", &Condition::field);
+}
+
+bool MessageFilter::admits_state(std::string_view state) const {
+  return std::ranges::all_of(conditions_, [&](const Condition& condition) {
+    return condition.field != "state" || (condition.value == state) != condition.negated;
+  });
+}
+
+bool MessageFilter::admits_only_delayed() const {
+  return std::ranges::all_of(kStates, [&](std::string_view state) {
+    return admits_state(state) == (state == kDelayedState);
+  });
 }
 
 std::vector<std::string> MessageFilter::fields() const {
@@ -267,7 +306,7 @@ Status MessageFilter::check_values() const {
 }
 
 bool MessageFilter::satisfies(const Condition& condition, const v1::MessageHeader& header,
-                              std::string_view body) {
+                              std::string_view body, const MessageStatus& status) {
   const std::string_view field = condition.field;
   const std::string& value = condition.value;
   const v1::Properties& properties = header.properties();
@@ -279,20 +318,25 @@ bool MessageFilter::satisfies(const Condition& condition, const v1::MessageHeade
                                  typed_text(found->second) == value);
   }
   if (field == "text") return contains_text(header, body, value);
+  if (field == "state") return status.state == value;
   if (field == "exchange") return header.exchange() == value;
   if (field == "routing-key") return header.routing_key() == value || topic_or_key(header) == value;
   if (field != "error" && field != "last-reason" && !field.starts_with("dead-"))
     return property_text(field, properties) == value;
   const LastDeath death = last_death_of(properties).value_or(LastDeath());
-  if (field == "error") return value.empty() ? death.error.empty() : has_text(death.error, value);
+  if (field == "error") {
+    if (value.empty()) return death.error.empty() && status.failure_reason.empty();
+    return has_text(death.error, value) || has_text(status.failure_reason, value);
+  }
   if (field == "last-reason") return death.reason == value;
   return death.time_ms != 0 && (death.time_ms >= condition.time_ms) == (field == "dead-since");
 }
 
 bool MessageFilter::matches(const v1::MessageHeader& header, std::string_view body,
-                            const KeyOf& key_of) const {
+                            const KeyOf& key_of, const MessageStatus& status) const {
   return std::all_of(conditions_.begin(), conditions_.end(), [&](const Condition& condition) {
-    if (condition.field != "key") return satisfies(condition, header, body) != condition.negated;
+    if (condition.field != "key")
+      return satisfies(condition, header, body, status) != condition.negated;
     const std::optional<std::string> key = key_of(header);
     return key && (*key == condition.value) != condition.negated;
   });

@@ -12,6 +12,15 @@
 
 namespace segue {
 
+/// The state of a message that is not yet due. state_name() returns the names of the other states.
+inline constexpr std::string_view kDelayedState = "delayed";
+
+/// What a queue knows about a message, apart from its contents.
+struct MessageStatus {
+  std::string_view state = {};
+  std::string_view failure_reason = {};  // of the last failed delivery
+};
+
 /// The conditions by which the CLI, the HTTP API and the console select messages. A message must
 /// satisfy all of them. kFilterHelp describes the syntax.
 class MessageFilter {
@@ -29,13 +38,23 @@ class MessageFilter {
   /// Adds the condition FIELD=VALUE, unless `value` is empty. Requires a field that holds text.
   void require(std::string field, std::string value);
   bool empty() const { return conditions_.empty(); }
+  /// Returns a filter that also requires a message to be in retry backoff.
+  MessageFilter only_in_backoff() const;
+  /// Returns true if a condition is negated, and would accept a misspelled name or value.
   bool has_negation() const;
+  /// Returns true if matches() gives the same result for any body.
+  bool ignores_bodies() const;
+  bool tests_state() const;
+  /// Returns false if no message in this state can match.
+  bool admits_state(std::string_view state) const;
+  bool admits_only_delayed() const;
   /// Returns what the conditions test, such as "header.tenant", without their values.
   std::vector<std::string> fields() const;
   /// Fails if a condition may select far more than was meant, as it does after a typo or with an
   /// unset shell variable. Call before removing messages.
   Status check_values() const;
-  bool matches(const v1::MessageHeader& header, std::string_view body, const KeyOf& key_of) const;
+  bool matches(const v1::MessageHeader& header, std::string_view body, const KeyOf& key_of,
+               const MessageStatus& status) const;
 
  private:
   struct Condition {
@@ -51,7 +70,7 @@ class MessageFilter {
 
   /// Ignores `condition.negated`. Requires a field other than the key.
   static bool satisfies(const Condition& condition, const v1::MessageHeader& header,
-                        std::string_view body);
+                        std::string_view body, const MessageStatus& status);
 
   std::vector<Condition> conditions_;
 };

@@ -30,12 +30,24 @@ auto is_listed_in(const RangeSet& sequences) {
   return [&](const FoundMessage& found) { return sequences.contains(sequence_in(found)); };
 }
 
-bool is_same_message(const StoredMessage& one, const StoredMessage& other) {
-  return one.body.view() == other.body.view() &&
-         google::protobuf::util::MessageDifferencer::Equals(one.header, other.header);
+bool is_same_message(const FoundMessage& one, const FoundMessage& other) {
+  return one.body_bytes == other.body_bytes &&
+         one.message.body.view() == other.message.body.view() &&
+         google::protobuf::util::MessageDifferencer::Equals(one.message.header,
+                                                            other.message.header);
 }
 
 }  // namespace
+
+QueueRemover::QueueRemover(MessageSession& session, std::string queue, const MessageFilter& filter,
+                           bool is_dry_run, Running running)
+    : session_(session),
+      queue_(std::move(queue)),
+      filter_(filter),
+      is_dry_run_(is_dry_run),
+      // A match of state=ready must not be cancelled if a consumer has received it since the scan.
+      includes_running_(running == Running::kCancel &&
+                        filter.admits_state(state_name(v1::BrowseOk::STATE_UNSETTLED))) {}
 
 Result<std::vector<FoundMessage>> QueueRemover::reserve(Matches& matches) {
   if (matches.messages.empty()) return std::vector<FoundMessage>();
@@ -66,8 +78,16 @@ Status QueueRemover::purge(Matches& matches) {
     return taken.status();
   }
   count_removed(matches);
+  counts_.running += taken->running;
   counts_.held += taken->held;
   if (taken->was_repeated) counts_.unknown += wanted - matches.messages.size() - taken->held;
+  return {};
+}
+
+Status QueueRemover::retry(Matches& matches) {
+  if (matches.messages.empty()) return {};
+  SEGUE_RETURN_IF_ERROR(take(v1::TakeMessages::ACTION_RETRY, matches).status());
+  counts_.retried += matches.messages.size();
   return {};
 }
 
@@ -76,18 +96,26 @@ void QueueRemover::count_removed(const Matches& matches) {
   if (matches.start.is_in_delayed) counts_.delayed += matches.messages.size();
 }
 
-Result<QueueRemover::Taken> QueueRemover::take(v1::TakeMessages::Action action, Matches& matches) {
+Result<QueueRemover::Taken> QueueRemover::predict(v1::TakeMessages::Action action,
+                                                  Matches& matches) const {
+  if (!matches.start.is_in_delayed && !matches.messages.front().state)
+    return Status(Code::kNotImplemented, "the queue is a stream, which keeps its messages");
   Taken result;
-  if (is_dry_run_) {
-    if (!matches.start.is_in_delayed && !matches.messages.front().state) {
-      return Status(Code::kNotImplemented, "the queue is a stream, which keeps its messages");
-    }
-    result.others = keep_only(matches, [](const FoundMessage& found) {
-      return found.state != v1::BrowseOk::STATE_UNSETTLED;
-    });
-    result.held = result.others.size();
-    return result;
+  result.others = keep_only(matches, [&](const FoundMessage& found) {
+    if (action == v1::TakeMessages::ACTION_RETRY)
+      return found.state == v1::BrowseOk::STATE_IN_BACKOFF;
+    return includes_running_ || found.state != v1::BrowseOk::STATE_UNSETTLED;
+  });
+  result.held = result.others.size();
+  for (const FoundMessage& found : matches.messages) {
+    if (found.state == v1::BrowseOk::STATE_UNSETTLED) ++result.running;
   }
+  return result;
+}
+
+Result<QueueRemover::Taken> QueueRemover::take(v1::TakeMessages::Action action, Matches& matches) {
+  if (is_dry_run_) return predict(action, matches);
+  Taken result;
   while (true) {
     RangeSet sequences;
     for (const FoundMessage& found : matches.messages)
@@ -98,8 +126,9 @@ Result<QueueRemover::Taken> QueueRemover::take(v1::TakeMessages::Action action, 
     wanted.set_lane(matches.lane);
     wanted.set_generation(matches.generation);
     wanted.set_action(action);
+    wanted.set_includes_running(includes_running_);
     wanted.set_reservation(reservation_);
-    wanted.mutable_filter_fields()->Assign(filter_fields_.begin(), filter_fields_.end());
+    for (const std::string& field : filter_.fields()) wanted.add_filter_fields(field);
     write_ranges(sequences.ranges(), wanted.mutable_positions());
     const Result<v1::Reply> reply = session_.call(request);
     if (!reply) {
@@ -117,6 +146,7 @@ Result<QueueRemover::Taken> QueueRemover::take(v1::TakeMessages::Action action, 
     for (const v1::Range& range : answer.taken()) sequences.add({range.first(), range.last()});
     result.others = keep_only(matches, is_listed_in(sequences));
     result.held = answer.held();
+    result.running = answer.running();
     return result;
   }
 }
@@ -125,9 +155,13 @@ Status QueueRemover::refresh(v1::TakeMessages::Action action, Matches& matches) 
   SEGUE_ASSIGN_OR_RETURN(queue, session_.describe(queue_));
   // A transient queue may have lost the copied messages, and have equal ones in their positions.
   if (action == v1::TakeMessages::ACTION_REMOVE && !queue.durable()) matches.messages.clear();
-  QueueScan scan(
-      session_,
-      {.queue = queue_, .start = matches.start, .only_delayed = true, .includes_new = true});
+  // Without bodies, another message can look the same, so it must also match the filter.
+  QueueScan scan(session_, {.queue = queue_,
+                            .filter = matches.omits_bodies ? filter_ : MessageFilter(),
+                            .start = matches.start,
+                            .only_delayed = true,
+                            .includes_new = true,
+                            .needs_bodies = !matches.omits_bodies});
   RangeSet unchanged;
   std::optional<std::uint64_t> generation;
   auto next = matches.messages.begin();
@@ -138,7 +172,7 @@ Status QueueRemover::refresh(v1::TakeMessages::Action action, Matches& matches) 
     for (const FoundMessage& found : page.messages) {
       while (next != matches.messages.end() && sequence_in(*next) < sequence_in(found)) ++next;
       if (next != matches.messages.end() && sequence_in(*next) == sequence_in(found) &&
-          is_same_message(next->message, found.message))
+          is_same_message(*next, found))
         unchanged.add({sequence_in(found), sequence_in(found)});
     }
   }

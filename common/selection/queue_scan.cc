@@ -10,6 +10,15 @@
 
 namespace segue {
 
+namespace {
+
+MessageStatus status_of_found(const FoundMessage& found) {
+  return {.state = found.state ? state_name(*found.state) : kDelayedState,
+          .failure_reason = found.failure_reason};
+}
+
+}  // namespace
+
 Result<Matches> QueueScan::next(std::uint64_t max_count) {
   if (unread_.empty() && cursor_.has_more()) SEGUE_RETURN_IF_ERROR(read_page());
   Matches matches = page_;
@@ -21,15 +30,30 @@ Result<Matches> QueueScan::next(std::uint64_t max_count) {
   };
   while (!unread_.empty() && matches.messages.size() < std::min(max_count, kMaxTakenMessages)) {
     FoundMessage& found = unread_.front();
+    const bool is_match = options_.filter.matches(found.message.header, found.message.body.view(),
+                                                  key, status_of_found(found));
+    unmatched_bytes_ = is_match ? 0 : unmatched_bytes_ + found.body_bytes;
+    if (is_match && page_.omits_bodies && options_.needs_bodies) {
+      // Read the rest of the page again, with its bodies.
+      cursor_.rewind(page_.start);
+      unread_.clear();
+      break;
+    }
     ++scanned_;
     page_.start.after = found.position;
-    if (options_.filter.matches(found.message.header, found.message.body.view(), key))
-      matches.messages.push_back(std::move(found));
+    if (is_match) matches.messages.push_back(std::move(found));
     unread_.pop_front();
     if (session_.must_pause()) break;
   }
   SEGUE_RETURN_IF_ERROR(key_error_);
   return matches;
+}
+
+bool QueueScan::can_omit_bodies() const {
+  // A wanted body costs a second read, so search without bodies only while matches are rare.
+  constexpr std::uint64_t kRareMatchBytes = 1 << 20;
+  return options_.filter.ignores_bodies() &&
+         (!options_.needs_bodies || unmatched_bytes_ >= kRareMatchBytes);
 }
 
 Status QueueScan::read_page() {
@@ -38,12 +62,23 @@ Status QueueScan::read_page() {
   browse.set_queue(options_.queue);
   cursor_.select_page(browse);
   browse.set_max_bytes(options_.page_bytes);
+  browse.set_omits_bodies(can_omit_bodies());
   std::string bodies;
   SEGUE_ASSIGN_OR_RETURN(reply, session_.request(request, bodies));
   const v1::BrowseOk& page = reply.browse_ok();
+  if (page.has_batch() && !browse.delayed() && page.states().empty() &&
+      options_.filter.tests_state()) {
+    return {Code::kNotImplemented,
+            "the queue is a stream, whose messages have no state, such as retry backoff"};
+  }
+  if (browse.omits_bodies() && options_.needs_bodies && page.corrupt() > 0) {
+    // Read the page again now. A rewind after a match would count corrupt messages twice.
+    unmatched_bytes_ = 0;
+    return {};
+  }
   unmatchable_.corrupt += page.corrupt();
   const auto [wanted, end] = cursor_.advance(page);
-  page_ = {end, page.lane(), page.generation(), {}};
+  page_ = {end, page.lane(), page.generation(), {}, browse.omits_bodies()};
   std::vector<StoredMessage> messages =
       messages_of(page.batch(), SharedBytes::from(std::move(bodies)));
   int index = 0;
@@ -55,6 +90,10 @@ Status QueueScan::read_page() {
       if (index < page.states_size()) found.state = page.states(index);
       if (index < page.delivery_counts_size()) found.delivery_count = page.delivery_counts(index);
       if (index < page.due_ms_size()) found.due_ms = page.due_ms(index);
+      if (index < page.next_attempt_ms_size()) found.next_attempt_ms = page.next_attempt_ms(index);
+      if (index < page.failure_reasons_size()) found.failure_reason = page.failure_reasons(index);
+      found.body_bytes =
+          index < page.body_sizes_size() ? page.body_sizes(index) : found.message.body.size();
       unread_.push_back(std::move(found));
     }
   }

@@ -19,7 +19,10 @@ struct FoundMessage {
   std::uint64_t position = 0;
   std::optional<v1::BrowseOk::State> state = {};  // unset in a stream, and for a delayed message
   std::uint32_t delivery_count = 0;
-  std::int64_t due_ms = 0;  // 0 unless the message is delayed
+  std::int64_t due_ms = 0;           // 0 unless the message is delayed
+  std::int64_t next_attempt_ms = 0;  // 0 unless the message is in retry backoff
+  std::string failure_reason = {};
+  std::uint64_t body_bytes = 0;  // also set if the body was omitted
 };
 
 /// The messages that a QueueScan could not compare with its filter.
@@ -34,6 +37,7 @@ struct Matches {
   std::uint64_t lane = 0;
   std::uint64_t generation = 0;
   std::vector<FoundMessage> messages;
+  bool omits_bodies = false;
 };
 
 /// Finds the messages of a queue that match a filter. It only browses, so it disturbs no consumer.
@@ -50,6 +54,8 @@ class QueueScan {
     /// If false, each priority or partition ends where it ended when the scan reached it. The scan
     /// then ends even if messages arrive faster than it reads them.
     bool includes_new = false;
+    /// If false, the bodies stay on the node unless the filter reads them.
+    bool needs_bodies = true;
     std::uint64_t page_bytes = 0;  // 0 for the broker's default
     /// The ends() of an earlier scan, whose messages this one skips.
     std::map<std::uint64_t, std::uint64_t> skipped = {};
@@ -64,7 +70,8 @@ class QueueScan {
   bool has_more() const { return cursor_.has_more() || !unread_.empty(); }
   /// Returns up to `max_count` further matches, and never more than one v1::TakeMessages can take.
   /// Reads at most one page, and stops after the current message if the session must_pause(). The
-  /// result may therefore be empty although has_more() is true.
+  /// result may therefore be empty although has_more() is true. Fails if the filter tests the state
+  /// of a stream's message.
   Result<Matches> next(std::uint64_t max_count);
 
   /// Returns the sequence number at which the scan has ended each lane.
@@ -81,6 +88,7 @@ class QueueScan {
 
  private:
   Status read_page();
+  bool can_omit_bodies() const;
   /// Returns nullopt if the queue cannot be described.
   std::optional<KeySource> key_source_for(const std::string& queue);
 
@@ -92,6 +100,7 @@ class QueueScan {
   std::map<std::string, std::optional<KeySource>> key_sources_;
   Status key_error_;
   std::uint64_t scanned_ = 0;
+  std::uint64_t unmatched_bytes_ = 0;  // of the bodies since the last match
   Unmatchable unmatchable_;
 };
 

@@ -68,7 +68,8 @@ Result<FilterReach> reach_of_negation(MessageSession& session, const std::string
   if (!filter.has_negation()) return FilterReach::kSome;
   QueueScan scan(session, {.queue = queue,
                            .filter = filter,
-                           .start = cursor.value_or(ScanCursor{.is_in_delayed = true})});
+                           .start = cursor.value_or(ScanCursor{.is_in_delayed = true}),
+                           .needs_bodies = false});
   std::uint64_t matched = 0;
   while (scan.has_more()) {
     // Pause only after a match, so that a cursor proves that the queue was not empty.

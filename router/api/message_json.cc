@@ -83,7 +83,6 @@ void write_message(JsonWriter& json, const v1::MessageHeader& header, std::strin
 
 std::size_t message_json_bytes(const v1::MessageHeader& header, std::string_view body,
                                const PayloadFormat& format) {
-  constexpr std::size_t kLongestEscape = 6;
   const std::size_t others = 512 + kLongestEscape * header.ByteSizeLong();
   const std::string_view shown = body.substr(0, format.max_bytes);
   if (format.always_base64 || !is_utf8(body)) return others + shown.size() / 3 * 4;

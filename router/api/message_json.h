@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string_view>
 
@@ -8,6 +9,9 @@
 #include "router/api/api_session.h"
 
 namespace segue::router::api {
+
+/// The most bytes that one byte of a text can take in JSON.
+inline constexpr std::size_t kLongestEscape = 6;
 
 struct PayloadFormat {
   bool always_base64 = false;  // otherwise only a payload that is not UTF-8 is encoded

@@ -16,9 +16,12 @@ class MessageWriter {
  public:
   MessageWriter(Call& call, PayloadFormat format) : call_(call), format_(format) {}
 
-  /// Begins an object and writes the message's members. The caller ends the object.
-  Status begin_message(const v1::MessageHeader& header, std::string_view body) {
-    const std::size_t bytes = message_json_bytes(header, body, format_);
+  /// Begins an object and writes the message's members. The caller ends the object, after adding
+  /// at most `more_bytes` of text.
+  Status begin_message(const v1::MessageHeader& header, std::string_view body,
+                       std::size_t more_bytes = 0) {
+    const std::size_t bytes =
+        message_json_bytes(header, body, format_) + kLongestEscape * more_bytes;
     bytes_ += bytes;
     // The payload is encoded, quoted and appended to a string that grows by doubling.
     SEGUE_RETURN_IF_ERROR(call_.memory.add(4 * bytes, "read fewer messages, or use truncate"));

@@ -527,7 +527,7 @@ paths:
       summary: Browse messages without delivering them
       description: >-
         Requires read permission. A call ends after a few seconds, so a filter can return no items although `more` is
-        true.
+        true. Delayed messages appear only with the filter `state=delayed`.
       parameters: &with_after
         - {$ref: "#/components/parameters/after"}
         - {$ref: "#/components/parameters/count"}
@@ -562,9 +562,23 @@ paths:
       description: >-
         Requires read permission, and either `filter` or `id`. A filter also selects delayed messages. A call ends after
         a few seconds, so repeat it with `after` while `more` is true.
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Selection"}}}}
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Remove"}}}}
       responses:
         "200": {$ref: "#/components/responses/Removed"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/retry:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    post:
+      summary: End the retry backoff of messages now
+      description: >-
+        Requires read permission. Without `filter` or `id`, it selects every message in retry backoff. A call ends after
+        a few seconds, so repeat it with `after` while `more` is true. With `id`, returns 404 if the message is not in
+        retry backoff.
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Selection"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Retried"}
         default: {$ref: "#/components/responses/Error"}
   /queues/{vhost}/{queue}/segments:
     parameters:
@@ -1543,7 +1557,7 @@ components:
       name: error
       in: query
       schema: {type: string}
-      description: Returns only the dead letters whose `death.error` contains this text. Case matters.
+      description: Returns only the messages whose `failure_reason` or `death.error` contains this text. Case matters.
     search:
       name: search
       in: query
@@ -1622,6 +1636,7 @@ components:
     Browsed: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Browsed"}}}}
     Redriven: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Redriven"}}}}
     Removed: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Removed"}}}}
+    Retried: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Retried"}}}}
     RemovalPreview:
       description: The answer to dry_run=true.
       content: {application/json: {schema: {$ref: "#/components/schemas/RemovalPreview"}}}
@@ -2167,9 +2182,12 @@ components:
         topic: {type: string, description: "Only for a retained MQTT message."}
         qos: {type: integer, description: "Only for a retained MQTT message."}
         position: {type: string, description: "Only when browsing."}
-        id: {type: string, description: "Only when browsing. Selects the message in a redrive."}
-        state: {enum: [ready, unsettled, backoff], description: "Only when browsing a queue that is no stream."}
-        delivery_count: {type: integer, description: "With `state`, the deliveries that ended without an ack."}
+        id: {type: string, description: "Only when browsing. Selects the message in a redrive, retry or removal."}
+        state: {enum: [ready, unsettled, backoff, delayed], description: "Only when browsing, and not in a stream."}
+        delivery_count: {type: integer, description: "The deliveries that ended without an ack. Not if delayed."}
+        due_ms: {type: integer, description: "Only if delayed. The due time in Unix milliseconds."}
+        next_attempt_ms: {type: integer, description: "Only in retry backoff. Its end in Unix milliseconds."}
+        failure_reason: {type: string, description: "A consumer's reason for the last failed delivery, if known."}
         death:
           type: object
           description: Only when browsing a dead letter. The latest entry of its x-death header.
@@ -2202,16 +2220,18 @@ components:
         count: {type: integer, description: "The default and the maximum are 10,000."}
         after: {type: string, description: "The member `next` of the previous response."}
         dry_run: {type: boolean, description: "Only counts the messages."}
-        force:
-          type: boolean
-          description: >-
-            Lets a removal use a negated filter that matches every message, and lets a redrive move the later messages
-            of a key that a consumer holds.
+    Remove:
+      allOf:
+        - {$ref: "#/components/schemas/Selection"}
+        - properties:
+            force: {type: boolean, description: "Allows a negated filter that matches every message."}
+            running: {type: boolean, description: "Also cancels the matches that consumers hold."}
     Redrive:
       allOf:
         - {$ref: "#/components/schemas/Selection"}
         - properties:
             to_queue: {type: string, description: "Defaults to the queue that dead-lettered each message."}
+            force: {type: boolean, description: "Also moves the later messages of a key that a consumer holds."}
     Redriven:
       description: A redrive with `id` returns only moved, rerouted and queue.
       type: object
@@ -2231,9 +2251,16 @@ components:
       properties:
         removed: {type: integer}
         delayed: {type: integer, description: "How many of the removed messages were not yet due."}
+        running: {type: integer, description: "How many of the removed messages a consumer held."}
         held: {type: integer, description: "Matches that a consumer or a redrive holds."}
         unknown: {type: integer, description: "Matches that may or may not have been removed."}
         needs_force: {type: boolean, description: "Set in one response of a dry run if the removal would need force."}
+        next: {type: string}
+        more: {type: boolean}
+    Retried:
+      type: object
+      properties:
+        retried: {type: integer, description: "Messages whose retry backoff was ended."}
         next: {type: string}
         more: {type: boolean}
     RemovalPreview:
@@ -2750,7 +2777,7 @@ components:
               name: {type: string}
               cause:
                 enum: [redelivery_loop, stalled_consumer, no_consumer, prefetch_limit, busy_groups, growing, draining,
-                       paused, keys_full, router_memory, stopped]
+                       paused, keys_full, router_memory, stopped, timeout_loop]
               text: {type: string, description: "One sentence. The wording may change."}
               messages_ready: {type: integer}
               messages_unacknowledged: {type: integer}
@@ -2759,7 +2786,7 @@ components:
       properties:
         cause:
           enum: [none, unavailable, paused, redelivery_loop, stalled_consumer, no_consumer, resize, rate_limit,
-                 prefetch_limit, busy_groups, growing, draining, keys_full, router_memory, stopped]
+                 prefetch_limit, busy_groups, growing, draining, keys_full, router_memory, stopped, timeout_loop]
         text: {type: string, description: "One sentence, and more during a resize. The wording may change."}
         busiest_keys:
           type: array

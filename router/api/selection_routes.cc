@@ -1,4 +1,4 @@
-// Browsing, redriving and removing the messages of a queue that match a filter.
+// Browsing, redriving, retrying and removing the messages of a queue that match a filter.
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -70,9 +70,10 @@ class ApiMessageSession final : public MessageSession {
   Call& call_;
 };
 
-/// Identifies the message even if a resize has given its position to another one.
+/// Identifies the message even if a resize has given its position to another one. The id of a
+/// delayed message starts with "d".
 std::string id_of(const Matches& matches, const FoundMessage& found) {
-  return fmt::format("{}-{:x}", found.position,
+  return fmt::format("{}{}-{:x}", matches.start.is_in_delayed ? "d" : "", found.position,
                      xxh3_64(found.message.body.view()) ^
                          xxh3_64(found.message.header.properties().message_id()) ^ matches.lane);
 }
@@ -82,6 +83,9 @@ void write_state(JsonWriter& json, const FoundMessage& found) {
     json.field("state", state_name(*found.state))
         .field("delivery_count", std::uint64_t{found.delivery_count});
   }
+  if (found.due_ms != 0) json.field("state", kDelayedState).field("due_ms", found.due_ms);
+  if (found.next_attempt_ms != 0) json.field("next_attempt_ms", found.next_attempt_ms);
+  if (!found.failure_reason.empty()) json.field("failure_reason", found.failure_reason);
   const std::optional<LastDeath> death = last_death_of(found.message.header.properties());
   if (!death) return;
   json.key("death").begin_object().field("reason", death->reason).field("queue", death->queue);
@@ -98,10 +102,12 @@ Reply browse_messages(Call& call) {
   filter.require("last-reason", call.query("reason"));
   filter.require("error", call.query("error"));
   filter.require("text", call.query("search"));
+  const bool is_delayed = filter.admits_only_delayed();
   ApiMessageSession session(call);
   QueueScan scan(session, {.queue = call["queue"],
                            .filter = std::move(filter),
-                           .start = {.after = after},
+                           .start = {.is_in_delayed = is_delayed, .after = after},
+                           .only_delayed = is_delayed,
                            .includes_new = true,
                            .page_bytes = kShownPageBytes});
   MessageWriter rows(call, {false, truncate});
@@ -110,7 +116,8 @@ Reply browse_messages(Call& call) {
     SEGUE_ASSIGN_OR_RETURN(matches, scan.next(left));
     left -= matches.messages.size();
     for (const FoundMessage& found : matches.messages) {
-      SEGUE_RETURN_IF_ERROR(rows.begin_message(found.message.header, found.message.body.view()));
+      SEGUE_RETURN_IF_ERROR(rows.begin_message(found.message.header, found.message.body.view(),
+                                               found.failure_reason.size()));
       rows.json.field("position", std::to_string(found.position))
           .field("id", id_of(matches, found));
       write_state(rows.json, found);
@@ -122,7 +129,7 @@ Reply browse_messages(Call& call) {
   return ok(rows.json.field("more", scan.has_more()).end_object());
 }
 
-/// The JSON fields with which a redrive or a removal selects its messages.
+/// The JSON fields with which a redrive, a retry or a removal selects its messages.
 struct Selection {
   MessageFilter filter;
   std::optional<std::string> id;
@@ -131,6 +138,7 @@ struct Selection {
   std::set<std::uint64_t> held_keys;
   std::uint64_t count = 0;
   bool is_dry_run = false;
+  bool needs_bodies = false;
 };
 
 Result<Selection> read_selection(const Call& call, Members& members) {
@@ -177,9 +185,11 @@ void write_next(JsonWriter& json, const Selection& next, bool has_more) {
 /// Returns the browsed message with this id.
 Result<Matches> find_message(MessageSession& session, const std::string& queue,
                              const std::string& id) {
-  SEGUE_ASSIGN_OR_RETURN(position,
-                         parse_number("the start of body.id", id.substr(0, id.find('-'))));
-  const ScanCursor start{.after = std::max<std::uint64_t>(position, 1) - 1};
+  const bool is_delayed = id.starts_with('d');
+  const std::string number = id.substr(0, id.find('-')).substr(is_delayed ? 1 : 0);
+  SEGUE_ASSIGN_OR_RETURN(position, parse_number("the start of body.id", number));
+  const ScanCursor start{.is_in_delayed = is_delayed,
+                         .after = std::max<std::uint64_t>(position, 1) - 1};
   QueueScan scan(session, {.queue = queue, .start = start, .page_bytes = 1});
   SEGUE_ASSIGN_OR_RETURN(matches, scan.next(1));
   if (matches.messages.empty() || id_of(matches, matches.messages.front()) != id)
@@ -199,7 +209,8 @@ Result<bool> act_on_matches(MessageSession& session, const Call& call, Selection
                             const std::function<Status(Matches&)>& act) {
   QueueScan scan(session, {.queue = call["queue"],
                            .filter = selection.filter,
-                           .start = selection.start.value_or(ScanCursor())});
+                           .start = selection.start.value_or(ScanCursor()),
+                           .needs_bodies = selection.needs_bodies});
   while (scan.has_more() && left() > 0) {
     SEGUE_ASSIGN_OR_RETURN(matches, scan.next(left()));
     SEGUE_RETURN_IF_ERROR(act(matches));
@@ -220,6 +231,7 @@ Status with_progress(const Status& error, std::string_view verb, std::uint64_t d
 Reply redrive_one(MessageSession& session, const Call& call, const std::string& id,
                   const MessageMover::Options& options) {
   SEGUE_ASSIGN_OR_RETURN(matches, find_message(session, call["queue"], id));
+  if (matches.start.is_in_delayed) return bad_request("the message is delayed, and not yet due");
   const auto header = redriven(options.plan, matches.messages.front().message.header);
   if (!header) return bad_request(kNotDeadLettered);
   const std::string& queue = header->direct_queue();
@@ -257,6 +269,7 @@ Reply redrive_messages(Call& call) {
   if (!selection) return selection.status();
   if (options.plan.to_queue == call["queue"]) return bad_request("to_queue must be another queue");
   if (selection->is_checking) return bad_request("after must come from a redrive");
+  selection->needs_bodies = true;
   options.dry_run = selection->is_dry_run;
   options.filter = selection->filter;
   options.held_keys = selection->held_keys;
@@ -292,7 +305,9 @@ Reply redrive_messages(Call& call) {
 Reply remove_messages(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(body, call.body());
   Members members(body, "body");
-  members.only({"count", "id", "filter", "dry_run", "force", "after"});
+  members.only({"count", "id", "filter", "dry_run", "force", "running", "after"});
+  const auto running = members.boolean("running", false) ? QueueRemover::Running::kCancel
+                                                         : QueueRemover::Running::kKeep;
   const bool is_forced = members.boolean("force", false);
   Result<Selection> selection = read_selection(call, members);
   if (!selection) return selection.status();
@@ -300,7 +315,7 @@ Reply remove_messages(Call& call) {
     return bad_request("the filter is empty; to remove all messages, purge the queue");
   SEGUE_RETURN_IF_ERROR(selection->filter.check_values());
   ApiMessageSession session(call);
-  QueueRemover remover(session, call["queue"], selection->filter, selection->is_dry_run);
+  QueueRemover remover(session, call["queue"], selection->filter, selection->is_dry_run, running);
   const QueueRemover::Counts& counts = remover.counts();
   JsonWriter json;
   json.begin_object();
@@ -331,8 +346,37 @@ Reply remove_messages(Call& call) {
       return with_progress(has_more.status(), "removed", counts.removed, counts.unknown);
     write_next(json, *selection, *has_more);
   }
-  json.field("removed", counts.removed).field("delayed", counts.delayed);
+  json.field("removed", counts.removed)
+      .field("delayed", counts.delayed)
+      .field("running", counts.running);
   return ok(json.field("held", counts.held).field("unknown", counts.unknown).end_object());
+}
+
+Reply retry_messages(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  Members members(body, "body");
+  members.only({"count", "id", "filter", "dry_run", "after"});
+  Result<Selection> selection = read_selection(call, members);
+  if (!selection) return selection.status();
+  SEGUE_RETURN_IF_ERROR(selection->filter.check_values());
+  ApiMessageSession session(call);
+  QueueRemover remover(session, call["queue"], selection->filter, selection->is_dry_run);
+  const std::uint64_t& retried = remover.counts().retried;
+  JsonWriter json;
+  json.begin_object();
+  if (selection->id) {
+    SEGUE_ASSIGN_OR_RETURN(matches, find_message(session, call["queue"], *selection->id));
+    SEGUE_RETURN_IF_ERROR(remover.retry(matches));
+    if (retried == 0) return Status(Code::kNotFound, "the message is not in retry backoff");
+  } else {
+    selection->filter = selection->filter.only_in_backoff();
+    const Result<bool> has_more = act_on_matches(
+        session, call, *selection, [&] { return selection->count - retried; },
+        [&](Matches& matches) { return remover.retry(matches); });
+    if (!has_more) return with_progress(has_more.status(), "retried", retried, /*unknown=*/0);
+    write_next(json, *selection, *has_more);
+  }
+  return ok(json.field("retried", retried).end_object());
 }
 
 }  // namespace
@@ -350,7 +394,8 @@ Reply preview_queue_removal(Call& call, QueueRemoval removal) {
 Routes selection_routes() {
   return {{"GET", "queues/{vhost}/{queue}/messages", browse_messages},
           {"POST", "queues/{vhost}/{queue}/redrive", redrive_messages},
-          {"POST", "queues/{vhost}/{queue}/remove", remove_messages}};
+          {"POST", "queues/{vhost}/{queue}/remove", remove_messages},
+          {"POST", "queues/{vhost}/{queue}/retry", retry_messages}};
 }
 
 }  // namespace segue::router::api

@@ -9,6 +9,7 @@ export const CAUSES = {
   stopped: 'Publishes stopped',
   paused: 'Paused',
   redelivery_loop: 'Redelivery loop',
+  timeout_loop: 'Timeout loop',
   stalled_consumer: 'Stalled consumer',
   no_consumer: 'No consumer',
   resize: 'Resize in progress',

@@ -5,7 +5,7 @@ import {act, checkbox, confirmDelete, input, openForm, pairs, textarea} from './
 import {h} from './dom.js';
 import {bytes, dateTime, plural, sentence} from './format.js';
 import {destinations, explainRoute} from './route.js';
-import {REROUTED, deleteMatches, redriveMatches} from './selection.js';
+import {REROUTED, deleteMatches, redriveMatches, retryMatches} from './selection.js';
 import {SEARCH_DELAY_MS} from './table.js';
 import {badge, button, card, chips, empty, exchangeName, facts, loaded, muted, stepButton}
   from './widgets.js';
@@ -59,7 +59,12 @@ export const publish = (vhost, exchange, queue) => openForm({
   },
 });
 
-const STATES = {ready: 'Ready', unsettled: 'Unsettled', backoff: 'In retry backoff'};
+const STATES = {
+  ready: 'Ready',
+  unsettled: 'Unsettled',
+  backoff: 'In retry backoff',
+  delayed: 'Delayed',
+};
 
 const cause = (reason) => REASONS[reason] ?? reason;
 
@@ -92,7 +97,10 @@ function message(item, action) {
       facts(
         death && ['Dead-lettered', deaths(headers)],
         item.state && ['State', STATES[item.state]],
-        item.state && ['Delivery count', String(item.delivery_count)],
+        item.due_ms && ['Due', dateTime(item.due_ms)],
+        item.next_attempt_ms && ['Next attempt', dateTime(item.next_attempt_ms)],
+        item.failure_reason && ['Last failure', item.failure_reason],
+        'delivery_count' in item && ['Delivery count', String(item.delivery_count)],
         !item.topic && ['Exchange', item.exchange || '(default)'],
         item.topic ? ['Topic', item.topic] : ['Routing key', item.routing_key],
         ['Properties', chips(properties)],
@@ -171,6 +179,11 @@ export function messagesCard(scope, queueUrl) {
     return `Moved the message to queue ${queue}.${rerouted ? ` ${REROUTED}.` : ''}`;
   });
 
+  const retry = (id) => act(async () => {
+    await post(`${queueUrl}/retry`, {id});
+    return 'Ended the retry backoff of the message.';
+  });
+
   const deleteOne = ({id, payload}) => openForm({
     title: 'Delete this message?',
     text: [h('p.subject', payload.slice(0, 200) || '(empty)'), h('p', 'This cannot be undone.')],
@@ -212,14 +225,17 @@ export function messagesCard(scope, queueUrl) {
     [
       active.filter.length === 0 ? muted('Browsing changes nothing') : [
         mayRedrive && button('Redrive matches', () => redriveMatches(queueUrl, active.filter)),
-        mayDelete &&
+        mayDelete && [
+          button('Retry matches', () => retryMatches(queueUrl, active.filter)),
           button('Delete matches', () => deleteMatches(queueUrl, active.filter), 'danger'),
+        ],
       ],
       button('Reload', reload),
     ],
     toolbar(),
     h('div.results', {'aria-busy': poll.outdated}, view((item) => mayDelete && [
       mayRedrive && item.death && button('Redrive this message', () => redrive(item.id)),
+      item.state === 'backoff' && button('Retry this message', () => retry(item.id)),
       button('Delete this message', () => deleteOne(item), 'danger'),
     ])));
 

@@ -1,16 +1,18 @@
-// Redriving and deleting the messages of a queue that match a search.
+// Redriving, retrying and deleting the messages of a queue that match a search.
 
 import {post} from './api.js';
-import {input, openForm} from './dialog.js';
+import {checkbox, input, openForm} from './dialog.js';
 import {h} from './dom.js';
 import {count, plural, sentence} from './format.js';
 
-const COUNTERS = ['moved', 'removed', 'delayed', 'skipped', 'held', 'unknown', 'rerouted'];
+const COUNTERS = [
+  'moved', 'removed', 'retried', 'delayed', 'running', 'skipped', 'held', 'unknown', 'rerouted',
+];
 
 /**
  * Repeats a request until it has examined the queue or handled `request.count` messages, or until
  * `progress(done)` returns false. Returns the sums of the answers. `done` counts the messages that
- * were moved or removed, and `error` is the failure that ended the work, if any.
+ * were moved, removed or retried, and `error` is the failure that ended the work, if any.
  */
 async function repeat(url, request, progress) {
   const sum = Object.fromEntries([...COUNTERS, 'done'].map((name) => [name, 0]));
@@ -20,7 +22,7 @@ async function repeat(url, request, progress) {
       answer = await post(url,
         {...request, count: request.count && request.count - sum.done, after: answer?.next});
       for (const name of COUNTERS) sum[name] += answer[name] ?? 0;
-      sum.done = sum.moved + sum.removed;
+      sum.done = sum.moved + sum.removed + sum.retried;
       sum.needsForce ||= answer.needs_force;
       sum.reason = answer.skipped_reason ?? sum.reason;
     } while (answer.more && !sum.unknown && sum.done < (request.count ?? Infinity) &&
@@ -35,8 +37,10 @@ export const REROUTED = 'You may not publish with the original route, so the def
   'replaced it';
 
 /** Describes what happened, or would happen, apart from the number of handled messages. */
-const remarks = ({delayed, held, skipped, unknown, rerouted, reason, error}, ifUnknown) => [
-  delayed && `That includes ${plural(delayed, 'delayed message')}, which the list does not show`,
+const remarks = ({delayed, running, held, skipped, unknown, rerouted, reason, error},
+  ifUnknown) => [
+  delayed && `That includes ${plural(delayed, 'delayed message')}, which state=delayed lists`,
+  running && `That includes ${plural(running, 'running job')}`,
   held && `Left alone, because a client holds them: ${count(held)}`,
   rerouted && `${REROUTED} in ${plural(rerouted, 'message')}`,
   skipped && `${plural(skipped, 'message')} cannot be moved`,
@@ -110,8 +114,18 @@ export const redriveMatches = (queueUrl, filter) => actOnMatches(`${queueUrl}/re
 export const deleteMatches = (queueUrl, filter) => actOnMatches(`${queueUrl}/remove`, filter, {
   title: 'Delete the matching messages?',
   text: 'This cannot be undone.',
+  fields: [checkbox('running', 'Also cancel the running jobs that consumers hold')],
+  request: ({running}) => ({running}),
   action: 'Delete',
   danger: true,
   past: 'Deleted',
   ifUnknown: 'They may still be in the queue',
+});
+
+export const retryMatches = (queueUrl, filter) => actOnMatches(`${queueUrl}/retry`, filter, {
+  title: 'Retry the matching messages now?',
+  text: 'This ends their retry backoff. Messages in other states are not affected.',
+  action: 'Retry',
+  past: 'Retried',
+  ifUnknown: 'They may still be in retry backoff',
 });

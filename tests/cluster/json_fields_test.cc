@@ -137,6 +137,7 @@ TEST_F(JsonFields, OnlineCommandsMatchTheDocumentation) {
   expect_documented(
       "queue purge --json, queue cancel-delayed --json",
       {{"queue", "purge", "q", "--json"}, {"queue", "cancel-delayed", "q", "--all", "--json"}});
+  expect_documented("queue retry --json", {{"queue", "retry", "q", "--json"}});
 }
 
 TEST_F(JsonFields, MaintenanceCommandsMatchTheDocumentation) {

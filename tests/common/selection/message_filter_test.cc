@@ -19,14 +19,19 @@ bool matches_order(const MessageFilter& filter) {
   *header.mutable_properties()->mutable_headers() = *fields_of(*parse_json(R"({
     "n": 3, "s": "3", "yes": true, "a=b": "q\"t", "a.b": "x", "x-first-death-reason": "expired",
     "x-death": [{"reason": "rejected", "error": "a Timeout", "time": {"$timestamp_ms": 86400000}}]})"));
-  return filter.matches(header, "the body", [](const auto&) { return "customer 7"; });
+  return filter.matches(header, "the body", [](const auto&) { return "customer 7"; },
+                        {.state = "backoff", .failure_reason = "disk full"});
+}
+
+MessageFilter filter_of(const std::vector<std::string>& expressions) {
+  MessageFilter filter;
+  const Status added = filter.add(expressions);
+  EXPECT_TRUE(added.is_ok()) << added.message();
+  return filter;
 }
 
 bool holds_for_order(const std::string& expression) {
-  MessageFilter filter;
-  const Status added = filter.add({expression});
-  EXPECT_TRUE(added.is_ok()) << added.message();
-  return matches_order(filter);
+  return matches_order(filter_of({expression}));
 }
 
 TEST(MessageFilter, ReadsComparisonsAsPeopleTypeThem) {
@@ -72,6 +77,32 @@ TEST(MessageFilter, SelectsByKeyTextAndDeath) {
   for (const char* const ambiguous :
        {"dead-since=2030-01-31 08:00:00", "dead-since=14:00", "dead-before=7", "dead-before="})
     EXPECT_FALSE(MessageFilter().add({ambiguous})) << ambiguous;
+}
+
+TEST(MessageFilter, SelectsByStateAndFailureReason) {
+  for (const char* const holds : {"state=backoff", "state != 'ready'", "error=k fu", "error!=\"\""})
+    EXPECT_TRUE(holds_for_order(holds)) << holds;
+  for (const char* const fails : {"state=delayed", "state!=backoff", "error!=full", "error=empty"})
+    EXPECT_FALSE(holds_for_order(fails)) << fails;
+  for (const char* const unknown : {"state=running", "state!=Ready", "state="}) {
+    EXPECT_TRUE(MessageFilter().add({unknown}).message().ends_with(
+        "one of ready, unsettled, backoff, delayed"))
+        << unknown;
+  }
+}
+
+TEST(MessageFilter, KnowsWhichStatesCanMatch) {
+  EXPECT_TRUE(filter_of({"key=a", "state!=ready"}).admits_state("unsettled"));
+  EXPECT_FALSE(filter_of({"key=a", "state=ready"}).admits_state("unsettled"));
+  EXPECT_FALSE(filter_of({"key=a"}).only_in_backoff().admits_state("ready"));
+  EXPECT_TRUE(filter_of({"state=delayed"}).admits_only_delayed());
+  EXPECT_FALSE(filter_of({"state!=ready"}).admits_only_delayed());
+  EXPECT_FALSE(filter_of({"state!=ready"}).has_negation()) << "a state cannot be misspelled";
+}
+
+TEST(MessageFilter, NeedsBodiesOnlyForText) {
+  EXPECT_TRUE(filter_of({"header.text=a", "key=a", "error=a", "state=ready"}).ignores_bodies());
+  EXPECT_FALSE(filter_of({"key=a", "text!=a"}).ignores_bodies());
 }
 
 TEST(MessageFilter, RefusesToRemoveByAnEmptyValue) {

@@ -68,7 +68,7 @@ def test_permissions_are_those_of_clients(secured):
         ("PUT", "queues/%2F/new", {}), ("DELETE", "queues/%2F/secret/contents", None),
         ("POST", "queues/%2F/secret/get", {"ackmode": "ack_requeue_true"}),
         ("POST", "queues/%2F/secret/redrive", {}), ("POST", "definitions", {"queues": []}),
-        ("POST", "queues/%2F/secret/remove", {"filter": ["key=a"]}),
+        ("POST", "queues/%2F/secret/remove", {"filter": ["key=a"]}), ("POST", "queues/%2F/secret/retry", {}),
         ("POST", "exchanges/%2F/amq.default/publish", {"routing_key": "secret", "payload": ""}),
         ("PUT", "users/app", {"tags": "administrator"}), ("PUT", "vhosts/new", {}),
         ("PUT", "permissions/%2F/app", dict.fromkeys(("configure", "write", "read"), ".*")),

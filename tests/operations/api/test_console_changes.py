@@ -9,6 +9,7 @@ from selenium.webdriver.support.select import Select
 from amqp_client import Connection
 from browser import Console, start_chromium
 from cluster import eventually
+from native_session import Session
 
 pytestmark = pytest.mark.slow(parts=2)  # needs a browser
 
@@ -161,6 +162,44 @@ def test_redrive_and_delete_act_on_the_matches(cluster, console):
     console.click("Delete this message")
     console.submit()
     assert bodies(cluster, "dead") == ["9"]
+
+
+def test_failed_jobs_are_shown_retried_and_cancelled(cluster, console):
+    def await_states(*expected):
+        eventually(lambda: tuple(item["state"] for item in browse(cluster, "q")) == expected)
+
+    declare(cluster, "q", **{"x-retry-delay": 600_000})
+    cluster.segue("publish", "--queue", "q", "--lines", stdin="0\n1\n2\n")
+    worker = Session(cluster.endpoint(), "/", ("", ""))
+    worker.fail("q", [b"<b>Timeout</b>", b"disk full", b"disk full"])
+    await_states("backoff", "backoff", "backoff")
+    worker.close()
+    console.open("queues", "/", "q")
+    console.click_element(".message summary")
+    console.find(".message .facts", "<b>Timeout</b>")
+    console.find(".message .facts", "Next attempt")
+    console.click("Retry this message")
+    await_states("ready", "backoff", "backoff")
+
+    console.find("[name=filter]").send_keys("error=disk")
+    shows(console, ["1", "2"])
+    console.click("Retry matches")
+    console.find(".preview", "2 messages will be retried.")
+    console.submit()
+    await_states("ready", "ready", "ready")
+
+    connection = Connection(cluster.address(listener="amqp"))
+    connection.channel().get("q", no_ack=False)
+    console.find("[name=filter]").clear()
+    console.find("[name=filter]").send_keys("state=unsettled")
+    shows(console, ["0"])
+    console.click("Delete matches")
+    console.find(".preview", "0 messages will be deleted.")
+    console.click_element("dialog [name=running]")
+    console.find(".preview", "That includes 1 running job.")
+    console.submit()
+    connection.close()
+    assert bodies(cluster, "q") == ["1", "2"]
 
 
 def test_a_second_click_redrives_nothing(cluster, console):

@@ -96,6 +96,14 @@ class Session:
             receive()
         return [errors[number] for number in range(first, self._last_message + 1)]
 
+    def fail(self, queue, reasons):
+        """Gets one message for each reason, and then requeues each with its reason."""
+        got = [reply.get_ok for reply in self.request([protocol.Request(get={"queue": queue}) for _ in reasons])]
+        assert all(one.found for one in got)
+        for one, reason in zip(got, reasons):
+            settled = {"tags": {"first": one.tag, "last": one.tag}, "outcome": "OUTCOME_REQUEUE", "reason": reason}
+            self._send(settle=protocol.Settle(consumer=one.consumer, settled=[settled]))
+
     def _send(self, *bodies, **content):
         self._sequence += 1
         frame = protocol.ClientFrame(link={"epoch": self._epoch, "sequence": self._sequence}, **content)

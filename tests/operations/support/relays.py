@@ -12,6 +12,7 @@ class Relay:
     def __init__(self, endpoint):
         address = f"segue-relay-{uuid.uuid4().hex}"
         self.endpoint, self.target = "ipc://@" + address, endpoint.replace("ipc://@", "\0")
+        self.sizes = []  # of the forwarded pieces, in both directions
         self.passing = threading.Event()
         self.passing.set()
         self.listener = socket.create_server("\0" + address, family=socket.AF_UNIX)
@@ -29,6 +30,7 @@ class Relay:
     def forward(self, source, sink):
         try:
             while (data := source.recv(1 << 16), self.passing.wait())[0]:
+                self.sizes.append(len(data))
                 sink.sendall(data)
             sink.shutdown(socket.SHUT_RDWR)
         except OSError:
