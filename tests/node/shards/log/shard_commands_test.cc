@@ -98,8 +98,10 @@ TEST(ShardCommands, DirectEncodingMatchesProtobuf) {
 TEST(ShardCommands, OtherCommandsRoundTrip) {
   const std::vector<ShardCommand> commands = {
       SettleCommand{{{QueueId{1}, {{1, 5}, {9, 9}}}}},
-      RequeueCommand{{{QueueId{2}, {{7, 7}}}, {QueueId{2}, {{8, 9}}, 1'700, true}}},
-      DeleteQueueCommand{QueueId{3}}, DeliveryWatermarkCommand{QueueId{4}, Sequence{77}},
+      RequeueCommand{{{QueueId{2}, {{7, 7}}}, {QueueId{2}, {{8, 9}}, 1'700, RequeueKind::kExempt}}},
+      RequeueCommand{{{QueueId{2}, {{7, 7}}, 0, RequeueKind::kSharedCrash}}},
+      DeleteQueueCommand{QueueId{3}},
+      DeliveryWatermarkCommand{QueueId{4}, Sequence{77}},
       DeadLetterCommand{1234, v1::DEAD_REASON_EXPIRED, {{QueueId{5}, 17, {{4, 6}, {2, 2}}}}}};
   for (const ShardCommand& command : commands) {
     const std::string bytes = encode_command(command);
