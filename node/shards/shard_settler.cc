@@ -437,6 +437,14 @@ void ShardSettler::end_backoff(Lane& lane, std::size_t& budget) {
   note_backoffs(lane);
 }
 
+void ShardSettler::log_early_retry(Lane& lane, NumberRange sequences) {
+  // The log has no backoff for a message that it does not know.
+  sequences.last = std::min(sequences.last, lane.messages.unlogged_from().value - 1);
+  if (!lane.logged() || sequences.first > sequences.last) return;
+  requeues_.add(lane.messages.id(), sequences, 0, RequeueKind::kEarlyRetry);
+  schedule_flush();
+}
+
 void ShardSettler::note_backoffs(Lane& lane) {
   if (lane.messages.in_backoff() == 0) return;
   context_.queues.note_backoff(lane);

@@ -85,6 +85,9 @@ class ShardSettler {
   /// Makes requeued messages ready again once their backoff has elapsed. Handles at most `budget`
   /// ranges of messages, and subtracts the number handled from `budget`. Sets the next timer.
   void end_backoff(Lane& lane, std::size_t& budget);
+  /// Logs that the retry backoff of these messages was cut short, so that it cannot return in a
+  /// restart or a failover.
+  void log_early_retry(Lane& lane, NumberRange sequences);
   /// Schedules delivery from the queue that owns `lane`, if a consumer or a get is waiting.
   void wake(Lane& lane) { context_.queues.wake(lane); }
 

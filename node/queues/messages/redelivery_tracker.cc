@@ -3,13 +3,13 @@
 namespace segue::node {
 
 void RedeliveryTracker::Requeues::increment(NumberRange range, RequeueKind kind) {
-  all.increment(range);
+  if (kind != RequeueKind::kEarlyRetry) all.increment(range);
   if (kind == RequeueKind::kExempt) exempt.increment(range);
   if (kind == RequeueKind::kSharedCrash) shared_crashes.increment(range);
 }
 
 void RedeliveryTracker::Requeues::decrement(NumberRange range, RequeueKind kind) {
-  all.decrement(range);
+  if (kind != RequeueKind::kEarlyRetry) all.decrement(range);
   if (kind == RequeueKind::kExempt) exempt.decrement(range);
   if (kind == RequeueKind::kSharedCrash) shared_crashes.decrement(range);
 }

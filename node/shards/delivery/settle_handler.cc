@@ -191,7 +191,7 @@ void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, st
   if (tags.reason.empty()) {
     settle_runs(consumer, runs, work);
   } else {
-    // Settle each run at once, because only a few reasons are remembered.
+    // Settle each run at once, so that its reason cannot be forgotten before it is dead-lettered.
     for (const Unacked::Run& run : runs) {
       if (const Lane* const lane = queues_.find(run.queue))
         shards_.of(*lane).settler.failure_reasons().set(run.queue, run.sequences(), tags.reason);

@@ -482,14 +482,20 @@ void Subscriptions::on_tick() {
 }
 
 void Subscriptions::restore_deadlines(Consumer& consumer, const v1::MovedConsumer& moved) {
-  // The queue's timeout may have been removed during the move.
-  if (!consumer.uses_ack_deadlines()) return;
+  // The queue's timeout is new to this node, but that is no change which restarts the deadlines.
+  retimed_.erase(consumer.queue_id());
+  const Queue* const queue = queues_.find_queue(consumer.queue_id());
+  if (queue == nullptr || !consumer.uses_ack_deadlines()) return;
+  // The timeout may have been shortened during the move.
+  const Duration longest =
+      consumer.ack_timeout(queue->settings.consumer_timeout) + consumer.max_transit_time();
   for (const v1::AckDeadline& deadline : moved.deadlines()) {
     const NumberRange numbers{deadline.numbers().first(), deadline.numbers().last()};
     if (numbers.first > numbers.last || numbers.last >= consumer.next_number()) continue;
     const std::chrono::milliseconds remaining(
         std::min<std::uint64_t>(deadline.remaining_ms(), kMaxExpirationMs));
-    consumer.set_ack_deadline(leases_, numbers, clock_.now + remaining);
+    consumer.set_ack_deadline(leases_, numbers,
+                              clock_.now + std::min<Duration>(remaining, longest));
   }
 }
 

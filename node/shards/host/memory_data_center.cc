@@ -472,6 +472,15 @@ std::optional<std::set<std::uint32_t>> MemoryDataCenter::remaining_keys(
   std::set<std::uint32_t> keys(found->begin(), found->end());
   for (const KeptKeys::Key kept : parts_->queues.kept_keys().keys_in(partition))
     keys.insert(static_cast<std::uint32_t>(kept >> 32));  // see KeySource::short_hash()
+  // The scan cannot find a cancelled job, which keeps its key until its delivery ends.
+  sealed->each_lane([&](const Lane& lane) {
+    for (const auto& [first, last] : lane.messages.replaced().ranges()) {
+      for (std::uint64_t at = first; lane.groups && at <= last; ++at) {
+        const MessageGroups::Key key = lane.groups->key_at(Sequence{at});
+        if (key != MessageGroups::kNoGroup) keys.insert(static_cast<std::uint32_t>(key >> 32));
+      }
+    }
+  });
   if (keys.size() > kMaxRemainingKeys) return std::nullopt;
   return keys;
 }

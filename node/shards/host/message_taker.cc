@@ -50,7 +50,7 @@ void MessageTaker::on_request(PeerId peer, std::uint64_t request_id, Queue& queu
     queues_.note_new_head(*lane);
     queues_.note_memory(*lane);
   }
-  if (retries || wanted.action() == v1::TakeMessages::ACTION_RESERVE)
+  if (wanted.action() == v1::TakeMessages::ACTION_RESERVE)
     return shard.leader.send(std::move(answer));
   shard.settler.reply_after_removals(std::move(answer),
                                      queue.messages.durability() == QueueDurability::kSync);
@@ -104,6 +104,7 @@ RangeSet MessageTaker::retry(Lane& lane, const RangeSet& sequences, v1::TakeMess
     for (const RetrySchedule::Part& part : lane.messages.backoffs().within({first, last})) {
       if (part.until_ms <= clock_.wall_ms) continue;
       lane.messages.schedule_retry(part.sequences, kElapsedBackoffMs);
+      shards_.of(lane).settler.log_early_retry(lane, part.sequences);
       taken.add(part.sequences);
     }
   }

@@ -57,6 +57,8 @@ void append_queue(std::string& to, int field, const QueueRanges& queue) {
                          std::uint64_t{queue.kind == RequeueKind::kExempt});
     wire::append_nonzero(to, Proto::kIsSharedCrashFieldNumber,
                          std::uint64_t{queue.kind == RequeueKind::kSharedCrash});
+    wire::append_nonzero(to, Proto::kOnlyEndsBackoffFieldNumber,
+                         std::uint64_t{queue.kind == RequeueKind::kEarlyRetry});
   });
 }
 
@@ -129,6 +131,7 @@ Status read_queue(const v1::QueueSequences& from, QueueRanges* queue) {
   queue->retry_at_ms = from.rest_until_ms();
   if (from.is_exempt()) queue->kind = RequeueKind::kExempt;
   if (from.is_shared_crash()) queue->kind = RequeueKind::kSharedCrash;
+  if (from.only_ends_backoff()) queue->kind = RequeueKind::kEarlyRetry;
   if (queue->retry_at_ms < 0)
     return bad_command(fmt::format("negative retry time {}", queue->retry_at_ms));
   SEGUE_RETURN_IF_ERROR(read_ranges(from.sequences(), &queue->sequences));

@@ -95,6 +95,20 @@ def test_a_job_stays_cancelled_through_a_fault(make_cluster: Any, fault: str) ->
     assert_only_next_job_is_left(cluster, queue)
 
 
+def test_a_cancelled_job_keeps_its_key_through_a_resize(broker: Cluster) -> None:
+    queue, worker = cancel_first_job(broker, ORDERED)
+    broker.segue("queue", "purge", queue)
+    broker.api("PUT", f"policies/%2F/{queue}", {"pattern": queue, "definition": {"partitions": 2}})
+    eventually(lambda: len(status(broker, queue).get("partitions", [])) == 3)
+    send(broker, queue, b"a2", b"b1")
+    assert eventually(lambda: worker.get(queue)).body == b"b1"
+    assert worker.get(queue) is None
+    ENDS["requeue"](worker)
+    assert_only_next_job_is_left(broker, queue)
+    eventually(lambda: len(status(broker, queue)["partitions"]) == 2)
+    worker.connection.close()
+
+
 def test_deleting_the_queue_does_not_count_a_cancelled_job_again(make_cluster: Any) -> None:
     cluster = make_cluster(nodes=1)
     queue, _ = cancel_first_job(cluster, ORDERED)

@@ -246,6 +246,18 @@ def test_a_retry_ends_only_backoffs(broker: Cluster, make_jobs: MakeJobs) -> Non
     worker.connection.close()
 
 
+@pytest.mark.parametrize("fault", ["kill", "failover"])
+def test_an_ended_backoff_does_not_return(make_cluster: MakeCluster, make_jobs: MakeJobs, fault: str) -> None:
+    cluster = cluster_for(fault, make_cluster)
+    jobs = make_jobs(cluster, retry_delay=HOUR_MS)
+    jobs.add(["failed"])
+    jobs.fail("boom")
+    assert jobs.take(jobs.browse(), "RETRY").take_messages_ok.taken
+    interrupt(cluster, jobs.name, fault)
+    page = jobs.browse()
+    assert (list(page.next_attempt_ms), list(page.delivery_counts)) == ([], [1])
+
+
 def test_a_reservation_is_neither_ended_nor_overlooked(broker: Cluster, make_jobs: MakeJobs) -> None:
     jobs = make_jobs(broker, retry_delay=HOUR_MS)
     jobs.add(["failed", "reserved"])

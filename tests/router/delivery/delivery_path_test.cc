@@ -215,6 +215,7 @@ TEST_F(DeliveryPathTest, ResumesConsumersWithContinuousTags) {
   deliver(id, 1, 3);
   client->next();
   down("n1");
+  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   EXPECT_TRUE(client->quiet());
   up("n1");
   const auto commands = n1.commands();

@@ -112,6 +112,7 @@ TEST_F(DeliveryPathTest, IgnoresStaleTagsUnlessAConfirmIsRequested) {
   deliver(id, 1, 3);
   client->next();
   down("n1");
+  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   settle(7, 1, 2);
   EXPECT_TRUE(client->quiet());
   // An ack that requests confirmation fails while the node is down, because the message will be
@@ -142,6 +143,7 @@ TEST_F(DeliveryPathTest, RecognizesStaleTagsOfCancelledConsumers) {
   queue_reply("n1", fence);
   EXPECT_EQ(client->next_reply().request_id(), 2u);
   down("n1");
+  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   settle(7, 1, 1);
   EXPECT_TRUE(client->quiet());
   up("n1");
@@ -165,6 +167,8 @@ TEST_F(DeliveryPathTest, RecognizesStaleTagsOfConsumersCancelledDuringAnOutage) 
   }
   cancel(7, 2);
   down("n1");
+  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
+  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   EXPECT_EQ(client->next_reply().request_id(), 2u);
   cancel(8, 3);
   EXPECT_EQ(client->next_reply().request_id(), 3u);

@@ -138,6 +138,7 @@ TEST_F(ShardRoutesTest, ALostHandoverResubscribesOnlyThatShard) {
   answer("n1", v1::ShardAttach::STEP_LEAVE);
   answer("n2", v1::ShardAttach::STEP_JOIN, false);
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kShardUnavailable));
+  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   EXPECT_TRUE(n2.settles().empty());
   const auto commands = n2.commands();
   ASSERT_EQ(commands.size(), 1u);
