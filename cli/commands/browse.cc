@@ -140,9 +140,10 @@ class BrowseCommand final : public SessionCommand {
       return kExitRefused;
     }
     if (shown > 0) return kExitOk;
-    console.note(fmt::format("segue: queue '{}' has no {}{}", printable(queue_),
-                             delayed_ ? "delayed " : "",
-                             filter_.empty() && after_ == 0 ? "messages" : "matching messages"));
+    console.note(
+        fmt::format("segue: queue '{}' has no {}{}messages{}", printable(queue_),
+                    filter_.empty() && after_ == 0 ? "" : "matching ", delayed_ ? "delayed " : "",
+                    delayed_ ? "; --filter state=backoff lists those in retry backoff" : ""));
     return kExitNothing;
   }
 

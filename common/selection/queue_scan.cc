@@ -63,6 +63,8 @@ Status QueueScan::read_page() {
   cursor_.select_page(browse);
   browse.set_max_bytes(options_.page_bytes);
   browse.set_omits_bodies(can_omit_bodies());
+  // Otherwise the node would wait for its commits, which a stalled disk can delay for long.
+  browse.set_skips_uncommitted(browse.omits_bodies());
   std::string bodies;
   SEGUE_ASSIGN_OR_RETURN(reply, session_.request(request, bodies));
   const v1::BrowseOk& page = reply.browse_ok();

@@ -30,6 +30,10 @@ constexpr std::size_t kMaxDeadRangesWithErrors = 20'000;
 
 constexpr RetryBackoff kWorkerBackoff{.min_ms = 1000, .max_ms = 60'000, .factor = 2};
 
+/// Most of the messages that a crashed worker held are healthy, and many have not even started. A
+/// backoff of hours would block all their keys.
+constexpr std::int64_t kMaxSharedCrashBackoffMs = 60'000;
+
 /// This many acks are worth a write of their own.
 constexpr std::uint64_t kMaxWaitingAcks = 256;
 
@@ -354,7 +358,7 @@ void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backo
   const RetryBackoff& own = *lane.queue_settings().retry;
   const RetryBackoff& retry =
       cause == RequeueCause::kWorkerFailed && !own.any() ? kWorkerBackoff : own;
-  const bool backs_off = backoff_ms == 0 && retry.any();
+  const bool backs_off = (backoff_ms == 0 || cause == RequeueCause::kSpared) && retry.any();
   // Messages at the back let newer ones pass, so nothing else would limit their ranges.
   const bool at_back = (cause == RequeueCause::kRequested || cause == RequeueCause::kNacked) &&
                        lane.queue_settings().requeues_at_back &&
@@ -374,8 +378,10 @@ void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backo
       lane.messages.stats().settled += end - at;
       remove(lane, {at, end - 1}, RemovalReason::kDeliveryLimit);
     } else {
-      requeue_range(lane, {at, end - 1}, backs_off ? retry.backoff_ms(attempts) : backoff_ms,
-                    at_back, kind);
+      std::int64_t retry_ms = backs_off ? retry.backoff_ms(attempts) : 0;
+      if (kind == RequeueKind::kSharedCrash)
+        retry_ms = std::min(retry_ms, kMaxSharedCrashBackoffMs);
+      requeue_range(lane, {at, end - 1}, backoff_ms + retry_ms, at_back, kind);
     }
     at = end;
   }

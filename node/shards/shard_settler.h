@@ -34,7 +34,7 @@ enum class RequeueCause : std::uint8_t {
   kWorkerFailed,  // likewise, by a pool of workers, which needs a backoff so that it cannot spin
   kAbandoned,     // the application has not asked for it, so the messages keep their positions
   kSharedCrash,   // likewise, after a crash that another message may have caused
-  kSpared,        // likewise, but the delivery limit does not apply
+  kSpared,        // likewise, but without the delivery limit, and the retry backoff is added
 };
 
 /// Removes, requeues and dead-letters the messages of one shard. Changes to durable queues are

@@ -312,7 +312,9 @@ Reply remove_messages(Call& call) {
   Result<Selection> selection = read_selection(call, members);
   if (!selection) return selection.status();
   if (!selection->id && selection->filter.empty())
-    return bad_request("the filter is empty; to remove all messages, purge the queue");
+    return bad_request(
+        "the filter is empty; purge the queue to remove all waiting messages, or select all "
+        "running jobs with state=unsettled");
   SEGUE_RETURN_IF_ERROR(selection->filter.check_values());
   ApiMessageSession session(call);
   QueueRemover remover(session, call["queue"], selection->filter, selection->is_dry_run, running);

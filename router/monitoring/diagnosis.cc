@@ -166,14 +166,18 @@ std::string with_key_and_id(const std::string& key, const std::string& id) {
 
 v1::Diagnosis diagnose_timeout_loop(const v1::QueueDescription& queue) {
   const v1::RepeatedTimeout& loop = queue.repeated_timeout();
+  // A node reports a single timeout only while that run goes on.
+  const std::string consequence =
+      loop.count() == 1 ? "once, and its key waits until that run has ended"
+                        : counted(loop.count(), "time") +
+                              ", and starts again each time, even if it succeeds later";
   return cause(
       v1::Diagnosis::CAUSE_TIMEOUT_LOOP,
-      fmt::format("A job{} has reached the consumer timeout ({}) {}, and starts again each time, "
-                  "even if it succeeds later. If it needs more time, raise x-consumer-timeout or "
+      fmt::format("A job{} has reached the consumer timeout ({}) {}. If it needs more time, raise "
+                  "x-consumer-timeout or "
                   "call extend() while it runs.{}",
                   with_key_and_id(loop.key(), loop.message_id()), human_duration(loop.timeout_ms()),
-                  counted(loop.count(), "time"),
-                  queue.consumers() == 0 ? " The queue has no consumer now." : ""));
+                  consequence, queue.consumers() == 0 ? " The queue has no consumer now." : ""));
 }
 
 /// Returns sentences on the keys that wait for a retry backoff, or "" if there are none.

@@ -86,9 +86,9 @@ std::int64_t CrashVerdict::spare_for_ms(const Lane& lane, Sequence sequence) {
   const std::uint64_t position = std::min(visited_++, held_ - 1);
   const std::optional<std::uint32_t> crashes = beyond_limit(lane, sequence);
   if (!crashes || Message(lane.messages.id(), sequence) == guilty_) return 0;
-  const std::int64_t backoff_ms = 1 + lane.queue_settings().retry->backoff_ms(
-                                          lane.messages.redeliveries().own_attempts(sequence));
-  if (guilty_ != Message()) return backoff_ms;
+  // 0 would mean that the message is not spared. The settler adds the queue's retry backoff.
+  constexpr std::int64_t kShortestMs = 1;
+  if (guilty_ != Message()) return kShortestMs;
 
   // The newest delivery returns first and the oldest last, so that each is likely to be alone next
   // time. A single delivery gets a scattered time, because it has to part from the deliveries of
@@ -99,7 +99,7 @@ std::int64_t CrashVerdict::spare_for_ms(const Lane& lane, Sequence sequence) {
   const std::uint64_t step_ms = static_cast<std::uint64_t>(spread_ms) / groups;
   constexpr std::uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;
   const std::uint64_t hash = (oldest_.first.value + oldest_.second.value) * kGoldenRatio >> 32U;
-  return backoff_ms + static_cast<std::int64_t>(groups == 1 ? hash % step_ms : group * step_ms);
+  return kShortestMs + static_cast<std::int64_t>(groups == 1 ? hash % step_ms : group * step_ms);
 }
 
 }  // namespace segue::node

@@ -253,6 +253,10 @@ void SettleHandler::settle_runs(const Consumer& consumer, const std::vector<Unac
   // A release requeues messages without raising their delivery counts. It needs no log record,
   // because a restart requeues unsettled messages anyway.
   if (tags.outcome == v1::OUTCOME_RELEASE) {
+    for (std::size_t i = 0; tags.delay_ms > 0 && i < runs.size(); ++i) {
+      if (const Lane* lane = queues_.find(runs[i].queue))
+        subscriptions_.timeouts().on_postponed(*lane, runs[i].first, subscriptions_.now());
+    }
     return subscriptions_.release(runs, work.paused, tags.unseen,
                                   static_cast<std::int64_t>(tags.delay_ms));
   }

@@ -529,7 +529,7 @@ RangeSet Subscriptions::cancel_deliveries(Lane& lane, const RangeSet& sequences)
   if (wanted.empty() || lane.messages.unacked() == 0) return found;
   for (const auto& [id, peer] : peers_) {
     for (const auto& [number, consumer] : peer.consumers) {
-      if (consumer->shard() != lane.messages.shard()) continue;
+      if (consumer->queue_id() != lane.parent->messages.id()) continue;
       RangeSet numbers;
       for (const auto& [first_number, run] : consumer->unacked().by_number()) {
         if (run.queue != lane.messages.id()) continue;

@@ -13,6 +13,8 @@ constexpr std::size_t kMaxQueues = 4096;
 constexpr std::size_t kMaxEntriesPerQueue = 8;
 /// How long a requeued message may wait for a consumer, and still be in a loop.
 constexpr Duration kMaxRedeliveryWait = std::chrono::minutes(5);
+/// A pool of workers postpones a message twice per second while its earlier run goes on.
+constexpr Duration kMaxPostponementGap = std::chrono::seconds(5);
 constexpr Duration kSweepInterval = std::chrono::seconds(1);
 
 bool is_stale(const TimeoutHistory::Entry& entry, const Lane& lane, TimePoint now) {
@@ -54,6 +56,16 @@ void TimeoutHistory::on_timed_out(const Lane& lane, NumberRange sequences, Durat
   found->expires = now + bounded_timeout(backoff) + 3 * timeout + kMaxRedeliveryWait;
 }
 
+void TimeoutHistory::on_postponed(const Lane& lane, Sequence sequence, TimePoint now) {
+  const auto found = by_queue_.find(queue_of_lane(lane.messages.id()));
+  if (found == by_queue_.end()) return;
+  for (Entry& entry : found->second) {
+    if (entry.lane != lane.messages.id() || entry.sequence != sequence) continue;
+    entry.runs_until = now + kMaxPostponementGap;
+    entry.expires = std::max(entry.expires, now + entry.timeout + kMaxRedeliveryWait);
+  }
+}
+
 std::optional<TimeoutHistory::Entry> TimeoutHistory::find_loop(const Queue& queue,
                                                                const QueueTable& queues,
                                                                const storage::MessageStore& disk,
@@ -67,8 +79,11 @@ std::optional<TimeoutHistory::Entry> TimeoutHistory::find_loop(const Queue& queu
     return lane == nullptr || is_stale(entry, *lane, now) ||
            !lane->messages.first_unsettled({entry.sequence.value, entry.sequence.value}, disk);
   });
-  const auto most = std::ranges::max_element(entries, {}, &Entry::count);
-  if (most == entries.end() || most->count < 2) return std::nullopt;
+  const auto rank = [now](const Entry& entry) {
+    return entry.count > 1 || now < entry.runs_until ? entry.count : 0;
+  };
+  const auto most = std::ranges::max_element(entries, {}, rank);
+  if (most == entries.end() || rank(*most) == 0) return std::nullopt;
   return *most;
 }
 

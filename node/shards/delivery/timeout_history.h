@@ -27,12 +27,17 @@ class TimeoutHistory {
     Duration queue_timeout{};
     /// If the message has not timed out again by then, it is not in a loop.
     TimePoint expires{};
+    /// Until then, the run that has timed out is known to go on.
+    TimePoint runs_until{};
   };
 
   /// Call before the messages are requeued.
   void on_timed_out(const Lane& lane, NumberRange sequences, Duration timeout, TimePoint now);
-  /// Returns the queue's message that has timed out most often, if that was more than once. First
-  /// forgets deleted queues, expired entries, and the messages that have left `queue`.
+  /// Records that a pool of workers has postponed a message, because an earlier run goes on.
+  void on_postponed(const Lane& lane, Sequence sequence, TimePoint now);
+  /// Returns the queue's message that has timed out most often, if that was more than once or it is
+  /// still running. First forgets deleted queues, expired entries, and the messages that have left
+  /// `queue`.
   std::optional<Entry> find_loop(const Queue& queue, const QueueTable& queues,
                                  const storage::MessageStore& disk, TimePoint now);
 

@@ -11,33 +11,8 @@ namespace {
 constexpr std::size_t kIndexedPerIteration = 4096;
 constexpr std::size_t kIndexReadBytes = 512 << 10;
 constexpr std::size_t kMaxIndexReads = 4;
-// A valid request has at most a queue name and two keys.
-constexpr std::size_t kMaxDeferredRequestBytes = 1024;
-constexpr std::size_t kMaxDeferredRequests = 16'384;
 
 }  // namespace
-
-bool LastValueIndexer::must_wait(const v1::QueueRequest& request, Sequence end) const {
-  const Queue* const queue = queues_.find_queue(QueueId{request.queue_id()});
-  if (queue == nullptr || !queue->last_values) return false;
-  if (queue->awaits_index()) return true;
-  return request.has_browse() && !request.browse().skips_uncommitted() && queue->awaits_commit() &&
-         queue->messages.window().end() < end;
-}
-
-bool LastValueIndexer::defer_if_needed(PeerId peer, const v1::QueueRequest& request) {
-  if (!needs_index(request) || !must_wait(request, Sequence{UINT64_MAX})) return false;
-  if (deferred_.size() == kMaxDeferredRequests || request.ByteSizeLong() > kMaxDeferredRequestBytes)
-    return false;
-  const Queue& queue = *queues_.find_queue(QueueId{request.queue_id()});
-  deferred_.push_back({peer, request, queue.messages.proposed().next_sequence});
-  return true;
-}
-
-void LastValueIndexer::on_peer_lost(PeerId peer) {
-  std::erase_if(deferred_,
-                [peer](const DeferredRequest& deferred) { return deferred.peer == peer; });
-}
 
 void LastValueIndexer::on_tick() {
   if (clock_.now < next_retry_) return;
@@ -50,7 +25,7 @@ bool LastValueIndexer::has_pending_work() const {
   return !queues_.index_work().empty() && reads_ < kMaxIndexReads;
 }
 
-std::vector<LastValueIndexer::DeferredRequest> LastValueIndexer::end_iteration() {
+void LastValueIndexer::end_iteration() {
   for (std::size_t budget = kIndexedPerIteration; budget > 1 && has_pending_work();) {
     Queue* const queue = queues_.find_queue(queues_.index_work().front());
     queues_.index_work().pop_front();
@@ -63,11 +38,6 @@ std::vector<LastValueIndexer::DeferredRequest> LastValueIndexer::end_iteration()
       queues_.note_index_work(*queue);
     }
   }
-  std::vector<DeferredRequest> released;
-  for (DeferredRequest& deferred : std::exchange(deferred_, {}))
-    (must_wait(deferred.request, deferred.end) ? deferred_ : released)
-        .push_back(std::move(deferred));
-  return released;
 }
 
 void LastValueIndexer::rebuild(Queue& queue, std::size_t& budget) {

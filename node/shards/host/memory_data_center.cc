@@ -23,6 +23,7 @@
 #include "node/shards/delivery/subscriptions.h"
 #include "node/shards/host/backlog_monitor.h"
 #include "node/shards/host/backup_requests.h"
+#include "node/shards/host/deferred_requests.h"
 #include "node/shards/host/host_statistics.h"
 #include "node/shards/host/key_prefix_scan.h"
 #include "node/shards/host/key_scan.h"
@@ -115,6 +116,7 @@ struct DiskBackedParts {
         key_scan(disk, damage, queues, shards, subscriptions, clock),
         oldest_delivery(damage, queues, subscriptions, output),
         indexer(disk, damage, queues, shards, clock, log),
+        deferred(queues),
         key_prefixes(queues, memory.shares(), clock),
         collection(disk, queues, shards, checkpointer),
         backups({"", options.free_disk_limit, options.backup_bytes_per_second,
@@ -160,6 +162,7 @@ struct DiskBackedParts {
   KeyScan key_scan;
   OldestDelivery oldest_delivery;
   LastValueIndexer indexer;
+  DeferredRequests deferred;
   KeyPrefixScan key_prefixes;
   ManualCollection collection;
   BackupRequests backups;
@@ -624,7 +627,7 @@ void MemoryDataCenter::on_queue_request(PeerId peer, const v1::QueueRequest& req
   if (!parts_->open().traffic.admits(peer, request)) return;
   if (request.has_backup()) return parts_->open().backups.on_request(peer, request);
   parts_->catch_up(QueueId{request.queue_id()});
-  if (parts_->open().indexer.defer_if_needed(peer, request)) return;
+  if (parts_->open().deferred.defer_if_needed(peer, request)) return;
   parts_->open().requests.on_request(peer, request);
 }
 
@@ -642,7 +645,7 @@ void MemoryDataCenter::on_peer_lost(PeerId peer, LinkEnding ending) {
   parts_->router_clocks.on_peer_lost(peer, ending);
   parts_->open().traffic.on_peer_lost(peer, ending);
   parts_->open().subscriptions.on_peer_lost(peer);
-  parts_->open().indexer.on_peer_lost(peer);
+  parts_->open().deferred.on_peer_lost(peer);
   parts_->open().key_browse.on_peer_lost(peer);
   std::erase_if(parts_->open().refusing, [&](const auto& route) { return route.first == peer; });
 }
@@ -729,7 +732,8 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   open.delays.end_iteration();
   open.tasks.end_iteration();
   open.roles.end_iteration();
-  for (const auto& [peer, request, end] : open.indexer.end_iteration()) {
+  open.indexer.end_iteration();
+  for (const auto& [peer, request, ends] : open.deferred.take_ready()) {
     if (open.traffic.admits(peer, request)) open.requests.on_request(peer, request);
   }
   open.key_browse.end_iteration();

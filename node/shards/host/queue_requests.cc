@@ -13,7 +13,7 @@
 #include "common/proto_helpers/error_cause.h"
 #include "common/text/number_format.h"
 #include "node/base/status_error.h"
-#include "node/shards/host/last_value_indexer.h"
+#include "node/shards/host/deferred_requests.h"
 
 namespace segue::node {
 

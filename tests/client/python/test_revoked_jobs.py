@@ -179,6 +179,8 @@ def test_cancel_job_reports_the_state_of_each_match(connection, queue):
         connection.cancel_job("missing", "job")
     with pytest.raises(ValueError, match="empty"):
         connection.cancel_job(queue, "")
+    with pytest.raises(TypeError, match="not int"):
+        connection.cancel_job(queue, 7)
 
 
 def test_an_unfinished_scan_raises(connection, monkeypatch):

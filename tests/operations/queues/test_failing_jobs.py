@@ -1,6 +1,7 @@
 """Only the job that crashes a worker is dead-lettered, and a failure can be looked up."""
 
 import json
+import time
 import uuid
 
 import pytest
@@ -122,6 +123,16 @@ def test_a_shared_crash_does_not_lengthen_the_backoff(broker):
         fail(channel, job)
     assert sorted(bodies(take(channel, 2))) == JOBS[:2]
     channel.connection.close()
+
+
+@pytest.mark.parametrize("held, is_short", [(3, True), (1, False)])
+def test_a_long_backoff_is_short_after_a_shared_crash(broker, held, is_short):
+    queue = declare(broker, JOBS[:held], delivery_limit=5, retry_delay=86_400_000)
+    channel = work(broker, queue)
+    take(channel, held, ack=False)
+    crash(broker, queue, channel)
+    eventually(lambda: [item["state"] for item in browse(broker, queue)] == ["backoff"] * held)
+    assert {item["next_attempt_ms"] / 1000 < time.time() + 3600 for item in browse(broker, queue)} == {is_short}
 
 
 @pytest.mark.parametrize("crashes_first", [True, False])

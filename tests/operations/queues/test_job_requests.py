@@ -246,6 +246,20 @@ def test_a_retry_ends_only_backoffs(broker: Cluster, make_jobs: MakeJobs) -> Non
     worker.connection.close()
 
 
+def test_a_cancel_finds_a_job_whose_publish_is_not_confirmed_yet(make_cluster: MakeCluster,
+                                                                 make_jobs: MakeJobs) -> None:
+    cluster = make_cluster(nodes=3, replicas=3, settings={"shards": 4}, slow_disks=True)
+    cluster.wait_until_in_sync()
+    jobs = make_jobs(cluster, max_priority=3)
+    for node in "n1", "n2", "n3":
+        cluster.delay_syncs(node, 0.1)
+    for number, (state, more) in enumerate([("ready", {"priority": 2}), ("delayed", {"delay_ms": HOUR_MS})], 1):
+        header = {"routing_key": jobs.name, "properties": {"message_id": "new", **more}}
+        publish = protocol.Publish(first_seq=number, batch={"headers": [header], "sizes": [3]})
+        jobs.session._send(b"job", publish=publish)
+        assert jobs.cancel("new") == {state: 1}
+
+
 @pytest.mark.parametrize("fault", ["kill", "failover"])
 def test_an_ended_backoff_does_not_return(make_cluster: MakeCluster, make_jobs: MakeJobs, fault: str) -> None:
     cluster = cluster_for(fault, make_cluster)

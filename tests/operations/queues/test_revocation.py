@@ -189,6 +189,18 @@ def test_a_release_with_a_delay_pauses_the_key_and_does_not_count(broker, work):
     assert len(first.keys) == 1 and first.keys == again.keys != other.keys
 
 
+def test_the_diagnosis_names_a_job_that_goes_on_after_its_timeout(broker, work):
+    queue = declare(broker, consumer_timeout=3000, **STRICT)
+    worker = work(queue, is_worker_pool=True)
+    worker.next("deliver")
+    worker.revoked()
+
+    def postpone_and_diagnose():
+        worker.settle(worker.next("deliver").first_tag, "OUTCOME_RELEASE", delay_ms=500)
+        return "the id 'a1' has reached the consumer timeout" in broker.segue("queue", "show", queue)
+    eventually(postpone_and_diagnose)
+
+
 @pytest.mark.parametrize("is_worker_pool", [False, True])
 def test_only_a_plain_consumer_takes_the_burst_of_a_short_queue(broker, work, is_worker_pool):
     worker = work(declare(broker, max_length=10), prefetch_count=1, prefetch_is_default=True,

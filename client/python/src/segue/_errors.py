@@ -33,6 +33,8 @@ class ErrorCode(IntEnum):
 class Error(Exception):
     """A failed operation. Compare `code` with an ErrorCode; `text` is meant for people."""
 
+    __module__ = "segue"  # tracebacks and failure reasons then show the public name
+
     def __init__(self, code: int, text: str) -> None:
         super().__init__(code, text)
         self.code = code

@@ -197,6 +197,8 @@ class Connection:
         A running job is revoked, and is not redelivered. The call scans the queue, and Options.timeout applies to each
         step. After an Error, some matches may be cancelled already; call it again for the rest.
         """
+        if not isinstance(message_id, (str, bytes)):
+            raise TypeError(f"message_id must be str or bytes, not {type(message_id).__name__}; pass str(id)")
         if not message_id:
             raise ValueError("message_id is empty; specify the id with which the job was published")
         cancel, total = pb.CancelJob(queue=queue, message_id=_to_bytes(message_id)), CancelledJobs()
