@@ -167,9 +167,9 @@ TEST_F(DeliveryPathTest, RecognizesStaleTagsOfConsumersCancelledDuringAnOutage) 
   }
   cancel(7, 2);
   down("n1");
-  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
-  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   EXPECT_EQ(client->next_reply().request_id(), 2u);
+  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
+  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   cancel(8, 3);
   EXPECT_EQ(client->next_reply().request_id(), 3u);
   up("n1");
