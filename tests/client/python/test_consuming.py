@@ -62,12 +62,14 @@ def test_extend(connection, queue, caplog):
     assert connection.queue_status(queue) == segue.QueueStatus(0, 0, 0, 1)
     assert not caplog.text
 
-    # The broker's complaint about a delivery that has timed out shows that extend() reaches it.
+    # It is no error to extend a delivery that has timed out. The worker's recipe tests a timely extension.
     fill(connection, connection.declare_queue(queue + ".short").name, 1)
     with connection.consume(queue + ".short", arguments={"x-consumer-timeout": 1}) as consumer:
         expired, _ = consumer.receive(TIMEOUT), consumer.receive(TIMEOUT)
+        assert expired.wait_revoked(TIMEOUT)
         expired.extend()
-        eventually(lambda: "had no effect" in caplog.text)
+        assert connection.queue_status(queue + ".short").consumers == 1
+        assert "had no effect" not in caplog.text
 
 
 def test_prefetch(connection, queue):
