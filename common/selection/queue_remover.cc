@@ -155,7 +155,8 @@ Status QueueRemover::refresh(v1::TakeMessages::Action action, Matches& matches) 
   SEGUE_ASSIGN_OR_RETURN(queue, session_.describe(queue_));
   // A transient queue may have lost the copied messages, and have equal ones in their positions.
   if (action == v1::TakeMessages::ACTION_REMOVE && !queue.durable()) matches.messages.clear();
-  // Without bodies, another message can look the same, so it must also match the filter.
+  // If the scan omitted the bodies, two different messages can have equal headers and sizes. Apply
+  // the filter again, so that a message that the user did not select is never removed.
   QueueScan scan(session_, {.queue = queue_,
                             .filter = matches.omits_bodies ? filter_ : MessageFilter(),
                             .start = matches.start,

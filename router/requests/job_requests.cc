@@ -27,7 +27,8 @@ struct JobRequests::Page {
   void reply(const JobScan& scan) const {
     v1::Reply answer;
     v1::CancelJobOk& result = *answer.mutable_cancel_job_ok() = cancelled;
-    // An error has no counts, so a complete scan reports its failure to one more request.
+    // An error reply cannot carry the counts. If a finished scan has failed, return the counts with
+    // a cursor now, and report the error when the client sends that cursor.
     if (!scan.is_complete || !scan.outcome())
       result.set_cursor(scan.serialize(queue, request.message_id()));
     context.reply(std::move(answer));
