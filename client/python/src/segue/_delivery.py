@@ -19,8 +19,8 @@ class Delivery:
     """A message from a queue. Thread-safe.
 
     Settle it once, with ack(), nack(), reject() or release(). These methods never wait, so asyncio code calls them
-    without `await`. They do nothing with `no_ack`, or after a reconnect or close, because the broker has then already
-    requeued the message. Settling twice raises PRECONDITION_FAILED.
+    without `await`. During an outage, they take effect once the client has claimed the delivery. They do nothing with
+    `no_ack`, or once `session_ended` is true. Settling twice raises PRECONDITION_FAILED.
     """
 
     def __init__(self, driver: Driver, message: Message, subscription: Subscription | None = None) -> None:
@@ -57,8 +57,11 @@ class Delivery:
 
     @property
     def session_ended(self) -> bool:
-        """True once the connection is lost or closed. Settling then has no effect, and the message is requeued."""
-        return self._message.session.ended or self._driver.is_inherited
+        """True once the connection is closed, or is lost and the client cannot claim the delivery in a new session.
+
+        Settling then has no effect, and the message is requeued.
+        """
+        return self._message.session_ended or self._driver.is_inherited
 
     @property
     def revoked(self) -> bool:
@@ -113,11 +116,11 @@ class Delivery:
     def _settle(self, outcome: int, delay_ms: int = 0, reason: object = None) -> None:
         self._check_unsettled()
         message, subscription, consumers = self._message, self._subscription, self._driver.core.consumers
-        if message.tag and not message.session.ended:
+        if message.tag and not message.session_ended:
             self._driver.post(consumers.settle, message, outcome, delay_ms, encode_reason(reason) if reason else b"")
             if subscription and subscription.rewinds and outcome in _RETURNS:
                 try:
-                    subscription.requeued.add(message.tag)
+                    subscription.requeued.add(message)
                 finally:
                     self._driver.post(consumers.rewind, subscription, message)
         # Set last, so that the application can repeat a call that was interrupted. The core ignores a duplicate.

@@ -96,9 +96,9 @@ class RevokeReason(StrEnum):
     #: A client or an operator has cancelled the job. It is never redelivered.
     CANCELLED = "cancelled"
     QUEUE_DELETED = "queue_deleted"
-    #: The message has returned to its queue, because a node has failed or has ended the consumer.
+    #: The message has returned to its queue, because a node has ended the consumer or has lost the delivery.
     REQUEUED = "requeued"
-    #: The connection was lost or closed.
+    #: The connection was closed, or was lost and the client could not claim the delivery.
     SESSION_ENDED = "session_ended"
 
 

@@ -106,6 +106,7 @@ class Connection:
     def close(self, timeout: float | None = None) -> Coroutine[Any, Any, None]:
         """Waits for outstanding confirms, closes the consumers, sends their settlements and disconnects.
 
+        Settlements that were made during an outage wait for the reconnect, within `timeout` and the grace period.
         After disconnecting, raises TIMEOUT if messages are unconfirmed, or a rejection that nobody has seen. Closing
         again has no effect, and neither has closing in the child of a fork.
         """
@@ -135,8 +136,10 @@ class Connection:
 
     async def _close_consumers(self, deadline: float) -> None:
         driver, consumers = self._driver, self._core.consumers
-        for subscription in await driver.evaluate(consumers.cancel_all, deadline - time.monotonic()) or []:
-            await driver.wait(subscription.changed, lambda: subscription.ended, deadline - time.monotonic())
+        while subscriptions := await driver.evaluate(consumers.cancel_all, deadline - time.monotonic()):
+            for subscription in subscriptions:
+                if not await driver.wait(subscription.changed, lambda: subscription.ended, deadline - time.monotonic()):
+                    return
         if flush := await driver.evaluate(consumers.flush, deadline - time.monotonic()):
             await self._answer(flush, deadline - time.monotonic())
 
@@ -512,7 +515,10 @@ class Connection:
             raise
 
     async def ack_confirmed(self, delivery: Delivery, timeout: float | None = None) -> None:
-        """Acknowledges a delivery, and waits until that is durable. The message is then never redelivered."""
+        """Acknowledges a delivery, and waits until that is durable. The message is then never redelivered.
+
+        During an outage, also waits for the delivery's claim. Raises DISCONNECTED if the client abandons that.
+        """
         self._check_open()
         delivery._check_unsettled()
         if not delivery._message.tag:

@@ -9,8 +9,9 @@ from typing import Any
 
 from .._errors import Error, ErrorCode
 from ..v1 import client_pb2 as pb
-from ..v1 import types_pb2
-from .messages import GAP, Message, forget, revoke, unpack
+from ..v1 import shared_pb2, types_pb2
+from .claims import LOST, PENDING, Claim
+from .messages import GAP, Message, find_revoked, forget, revoke, unpack
 from .pool import Pool
 from .publishes import MESSAGE_COST
 from .requests import Request, Requests
@@ -29,6 +30,10 @@ _BUSY_KEY_DELAY_MS = 500
 _MAX_RANGES_PER_FRAME = 100
 _TRANSIENT = {ErrorCode.SHARD_UNAVAILABLE, ErrorCode.CATALOG_UNAVAILABLE, ErrorCode.TIMEOUT, ErrorCode.SHARD_BLOCKED}
 
+# The outcome, the delay in milliseconds, unseen, the reason and was_revoked. See SettledTags.
+_Settlement = tuple[int, int, bool, bytes, bool]
+_RELEASE_LOST: _Settlement = (types_pb2.OUTCOME_RELEASE, 0, False, b"", True)
+
 
 @dataclass(eq=False)
 class Subscription:
@@ -39,6 +44,8 @@ class Subscription:
     window: Window | None = None
     #: Set for serve().
     pool: Pool | None = None
+    #: None with no_ack.
+    claim: Claim | None = None
     #: For a subscriber to an exchange: the queue that each session declares, and its bindings.
     declare: pb.QueueDeclare | None = None
     bindings: list[pb.Bind] = field(default_factory=list)
@@ -63,8 +70,8 @@ class Subscription:
     unanswered_pauses: int = 0
     #: See DeliveryBatch.client_keeps_order.
     keeps_order: bool = False
-    #: The requeued tags for which the I/O thread has yet to rewind. Any thread may add one, which stops take().
-    requeued: set[int] = field(default_factory=set)
+    #: The requeued messages for which the I/O thread has yet to rewind. Any thread may add one, which stops take().
+    requeued: set[Message] = field(default_factory=set)
     #: Increases after each change of the buffer by the I/O thread.
     version: int = 0
     #: With a window, the tags of this session's deliveries that are buffered or held by the application, in order.
@@ -113,7 +120,7 @@ class Subscription:
             except IndexError:
                 self.found_empty = True
                 return None
-            if not (message.tag and message.session.ended):
+            if not (message.tag and message.session_ended):
                 self.found_empty = False
                 if message.tag and message.offset is not None:
                     self.next_offset = message.offset + 1
@@ -157,17 +164,21 @@ class Subscription:
 class Consumers:
     """Keeps subscriptions alive across sessions, buffers their deliveries and batches settlements."""
 
-    def __init__(self, requests: Requests) -> None:
+    def __init__(self, requests: Requests, on_claim_ended: Callable[[], None]) -> None:
         #: The time of the event that is being handled.
         self.now = 0.0
         self._requests = requests
+        # Called when deliveries may have been revoked because their claim has not succeeded.
+        self._on_claim_ended = on_claim_ended
+        # No pending claim has an earlier deadline.
+        self._next_expiry = math.inf
         self._numbers = itertools.count(1)
         self._subscribed: dict[int, Subscription] = {}
         self._unsubscribed: list[Subscription] = []
         # The subscriptions whose windows have a running period, or a size that the router does not know.
         self._adapting: set[Subscription] = set()
         self._received: dict[int, int] = {}
-        # For each consumer, ranges as [first tag, last tag, outcome, delay in milliseconds, unseen, reason, revoked].
+        # For each consumer, ranges as [first tag, last tag, _Settlement].
         self._settled: dict[int, list[list[Any]]] = {}
         self._has_settled = False
 
@@ -175,6 +186,8 @@ class Consumers:
         return [*self._subscribed.values(), *self._unsubscribed]
 
     def subscribe(self, subscription: Subscription) -> None:
+        if not subscription.consume.no_ack:
+            subscription.claim = Claim(subscription.consume)
         self._unsubscribed.append(subscription)
 
     def cancel(self, subscription: Subscription) -> None:
@@ -189,10 +202,10 @@ class Consumers:
         subscription.notify()
 
     def cancel_all(self) -> list[Subscription]:
-        subscriptions = self.subscriptions()
-        for subscription in subscriptions:
+        """Returns the subscriptions for whose end a closing connection must wait before it calls this again."""
+        for subscription in self.subscriptions():
             self.cancel(subscription)
-        return subscriptions
+        return [one for one in self.subscriptions() if one.number or (one.claim and one.claim.has_settlements)]
 
     def set_prefetch(self, subscription: Subscription, request: Request) -> None:
         """Applies the limits of a Qos request, now and in later sessions."""
@@ -221,9 +234,11 @@ class Consumers:
 
     def rewind(self, subscription: Subscription, message: Message) -> None:
         """Returns the buffered messages to their queue, so that a requeued message comes before them again."""
+        if message.session is PENDING and message.claim:
+            return message.claim.defer(message, partial(self.rewind, subscription, message))
         if subscription.number == message.consumer:
             self._empty_buffer(subscription)
-        subscription.requeued.discard(message.tag)
+        subscription.requeued.discard(message)
         subscription.notify()
 
     def decline(self, subscription: Subscription, message: Message) -> None:
@@ -247,10 +262,11 @@ class Consumers:
         elif pool.orphans < before and has_fixed_limit:
             self._send_limits(subscription, lambda _: None)
 
-    def has_jobs(self, session: Session) -> bool:
+    def has_jobs(self, session: Session, counts_claimable: bool) -> bool:
         """Returns True while the application holds a delivery that it has not settled."""
-        buffered = (len(one.deferred or one.buffer) for one in self._subscribed.values() if not one.consume.no_ack)
-        return session.unsettled.total() > sum(buffered)
+        buffered = {number: len(one.deferred or one.buffer) for number, one in self._subscribed.items()}
+        numbers = session.unsettled.keys() - (() if counts_claimable else self._claims(session))
+        return any(session.unsettled[number] > buffered.get(number, 0) for number in numbers)
 
     def _startable(self, subscription: Subscription, pool: Pool, messages: list[Message]) -> list[Message]:
         """Releases the messages that a pool must not start, and returns the others."""
@@ -319,31 +335,46 @@ class Consumers:
     def settle(
         self, message: Message, outcome: int, delay_ms: int = 0, reason: bytes = b"", unseen: bool = False
     ) -> None:
-        """Queues a settlement. Ignores a message from an earlier session, which the broker has requeued."""
-        if not message.tag or message.session.ended or message.settled:
-            return
-        if outcome != types_pb2.OUTCOME_EXTEND:
-            self._count(message, unseen)
+        """Queues a settlement. Ignores a message that the end of its session has returned to the broker."""
+        if message.tag and not message.settled:
+            message.settled = outcome != types_pb2.OUTCOME_EXTEND
+            self._settle(message, outcome, delay_ms, reason, unseen)
+
+    def _settle(self, message: Message, outcome: int, delay_ms: int, reason: bytes, unseen: bool) -> None:
+        if message.session is PENDING and message.claim:
+            message.claim.defer((message, outcome), partial(self._settle, message, outcome, delay_ms, reason, unseen))
+        elif not message.session.ended:
+            if outcome != types_pb2.OUTCOME_EXTEND:
+                self._count(message, outcome == types_pb2.OUTCOME_ACK, unseen)
+            revoked = message.revoke_reason is not None
+            self._add_range(message.consumer, message.tag, (outcome, delay_ms, unseen, reason, revoked))
+
+    def _add_range(self, consumer: int, tag: int, how: _Settlement) -> None:
         self._has_settled = True
-        ranges = self._settled.setdefault(message.consumer, [])
-        revoked = message.revoke_reason is not None
-        if ranges and ranges[-1][1:] == [message.tag - 1, outcome, delay_ms, unseen, reason, revoked]:
-            ranges[-1][1] = message.tag
+        ranges = self._settled.setdefault(consumer, [])
+        if ranges and ranges[-1][1] == tag - 1 and ranges[-1][2] == how:
+            ranges[-1][1] = tag
         else:
-            ranges.append([message.tag, message.tag, outcome, delay_ms, unseen, reason, revoked])
+            ranges.append([tag, tag, how])
 
     def release_unseen(self, messages: list[Message]) -> None:
         for message in messages:
             self.settle(message, types_pb2.OUTCOME_RELEASE, unseen=True)
 
     def confirmed_ack(self, message: Message, request: Request) -> None:
+        is_first, message.settled = not message.settled, True
+        self._confirmed_ack(message, request, is_first)
+
+    def _confirmed_ack(self, message: Message, request: Request, is_first: bool) -> None:
+        if message.session is PENDING and message.claim:
+            return message.claim.defer(request, partial(self._confirmed_ack, message, request, is_first))
         if message.session.ended:
             text = "the connection was lost after this delivery; it will be redelivered"
             return self._requests.finish(request, Error(ErrorCode.DISCONNECTED, text))
-        if message.tag and not message.settled:
-            self._count(message, False)
+        if is_first:
+            self._count(message, True, False)
         # Never marked as revoked, so that the broker reports it if the acknowledgement has no effect.
-        ack = [message.tag, message.tag, types_pb2.OUTCOME_ACK, 0, False, b"", False]
+        ack = [message.tag, message.tag, (types_pb2.OUTCOME_ACK, 0, False, b"", False)]
         request.frame = _settle_frame(message.consumer, [ack])
         self._requests.submit(request)
 
@@ -360,7 +391,7 @@ class Consumers:
             unsubscribed, self._unsubscribed = self._unsubscribed, []
             for subscription in unsubscribed:
                 if self.now >= subscription.retry_at:
-                    self._start(subscription)
+                    self._start(session, subscription)
                 else:
                     self._unsubscribed.append(subscription)
                     deadline = min(deadline, subscription.retry_at)
@@ -396,7 +427,8 @@ class Consumers:
     def on_deliver(self, session: Session, deliver: pb.Deliver, bodies: bytes) -> None:
         if subscription := self._subscribed.get(deliver.consumer):
             first_tag = 0 if subscription.consume.no_ack else deliver.first_tag
-            messages = unpack(session, deliver.consumer, first_tag, deliver.batch, bodies)
+            tickets = subscription.claim, deliver.source, deliver.first_ticket
+            messages = unpack(session, deliver.consumer, first_tag, deliver.batch, bodies, *tickets)
             if subscription.next_offset is None:
                 subscription.next_offset = messages[0].offset
             if not first_tag and messages[-1].offset is not None:  # with no_ack, the buffer outlasts a reconnect
@@ -414,7 +446,15 @@ class Consumers:
             self.report_received(subscription)
 
     def on_revoked(self, session: Session, frame: pb.Revoked) -> None:
-        revoked = revoke(session, frame)
+        revoked = find_revoked(session, frame)
+        if frame.reason == shared_pb2.REVOKE_REASON_CLAIM_FAILED:
+            for message in revoked:
+                # The application's own settlement has no effect from now on, so the router gets this one instead.
+                self._count(message, False, True)
+                self._add_range(message.consumer, message.tag, _RELEASE_LOST)
+                message.session = LOST
+        else:
+            revoke(revoked, frame.reason)
         subscription = self._subscribed.get(frame.consumer)
         if not (revoked and subscription and subscription.pool):
             return
@@ -431,14 +471,15 @@ class Consumers:
     def on_cancelled(self, session: Session, cancelled: pb.ConsumerCancelled) -> None:
         del session.unsettled[cancelled.consumer]  # the application may never take its buffered messages
         if subscription := self._subscribed.get(cancelled.consumer):
-            if cancelled.reason.cause.reason == types_pb2.ErrorCause.QUEUE_RESTARTED and not subscription.closing:
+            if cancelled.reason.cause.reason == types_pb2.ErrorCause.QUEUE_RESTARTED:
                 self._retry(subscription)
             else:
                 self._end(subscription, Error(cancelled.reason.code, cancelled.reason.text))
 
-    def _count(self, message: Message, unseen: bool) -> None:
-        message.settled = True
+    def _count(self, message: Message, is_ack: bool, unseen: bool) -> None:
         forget(message)
+        if is_ack and message.claim and message.claim.grace:
+            message.claim.on_ack(message, self.now)
         unsettled = message.session.unsettled
         unsettled[message.consumer] -= 1
         if unsettled[message.consumer] <= 0:
@@ -449,9 +490,61 @@ class Consumers:
                 subscription.window.on_settled(self.now)
                 self._adapting.add(subscription)
 
+    # Claims
+
+    def hold_jobs(self, session: Session) -> None:
+        """Keeps the deliveries that the application has been given. Must precede the end of their session."""
+        owned = {subscription.claim for subscription in self.subscriptions()}
+        for number, claim in self._claims(session).items():
+            if subscription := self._subscribed.get(number):
+                for message in (subscription.deferred or []) + subscription.withdraw():
+                    forget(message)
+            claim.hold(session, session.revocable.get(number, {}).values())
+            self._next_expiry = min(self._next_expiry, claim.deadline)
+            if claim not in owned:
+                self._claim_and_cancel(claim, 0)
+
+    def expire_claims(self, now: float) -> float:
+        """Abandons the claims whose grace period has passed. Returns the time of the next call."""
+        if now >= self._next_expiry:
+            self._next_expiry = math.inf
+            for subscription in self.subscriptions():
+                if (claim := subscription.claim) and claim.is_pending:
+                    if now < claim.deadline:
+                        self._next_expiry = min(self._next_expiry, claim.deadline)
+                        continue
+                    self._end_claim(claim)
+                    if subscription.closing and not subscription.number:
+                        self._end(subscription)
+        return self._next_expiry
+
+    def _claims(self, session: Session) -> dict[int, Claim]:
+        """Returns the claims that the broker has accepted, by consumer. Includes closed consumers with deliveries."""
+        claims = {number: next(iter(held.values())).claim for number, held in session.revocable.items()}
+        claims.update((number, subscription.claim) for number, subscription in self._subscribed.items())
+        return {number: claim for number, claim in claims.items() if claim and claim.grace}
+
+    def _claim_and_cancel(self, claim: Claim, retry_at: float) -> None:
+        """Subscribes for a closed consumer, only so that its deliveries can be settled."""
+        claim.consume.paused = True
+        closed = Subscription(claim.consume, claim=claim, established=True, closing=True, retry_at=retry_at)
+        self._unsubscribed.append(closed)
+
+    def _on_claimed(self, session: Session, subscription: Subscription, claim: Claim, grace_ms: int) -> None:
+        for tag in claim.accept(session, grace_ms, self.now):
+            self._add_range(subscription.number, tag, _RELEASE_LOST)
+        if subscription.window:
+            subscription.unsettled = OrderedDict.fromkeys(sorted(session.revocable.get(subscription.number, ())))
+        self._end_claim(claim)
+
+    def _end_claim(self, claim: Claim) -> None:
+        if claim.is_pending:
+            claim.end()
+            self._on_claim_ended()
+
     # Subscribing
 
-    def _start(self, subscription: Subscription) -> None:
+    def _start(self, session: Session, subscription: Subscription) -> None:
         subscription.number = subscription.consume.consumer = next(self._numbers)
         self._subscribed[subscription.number] = subscription
         subscription.unsettled.clear()
@@ -463,39 +556,47 @@ class Consumers:
             subscription.limit = subscription.admitted = subscription.consume.prefetch_count = subscription.window.size
         if subscription.next_offset is not None:
             subscription.consume.arguments["x-stream-offset"].int_value = subscription.next_offset
+        if subscription.claim:
+            subscription.claim.next_attempt()
         steps = [pb.Request(consume=subscription.consume)]
         if subscription.declare is not None:
             binds = (pb.Request(bind=bind) for bind in subscription.bindings)
             steps = [pb.Request(queue_declare=subscription.declare), *binds, *steps]
-        self._next_step(subscription, deque(steps))
+        self._next_step(session, subscription, deque(steps))
 
-    def _next_step(self, subscription: Subscription, steps: deque[pb.Request]) -> None:
+    def _next_step(self, session: Session, subscription: Subscription, steps: deque[pb.Request]) -> None:
         step = steps.popleft()
         if step.HasField("bind"):
             step.bind.queue = subscription.consume.queue
         elif step.HasField("consume"):
             step.consume.CopyFrom(subscription.consume)
-        self._submit(step, partial(self._on_step, subscription, subscription.number, steps, self.now))
+        self._submit(step, partial(self._on_step, session, subscription, subscription.number, steps, self.now))
 
     def _on_step(
-        self, subscription: Subscription, number: int, steps: deque[pb.Request], sent: float, request: Request
+        self,
+        session: Session,
+        subscription: Subscription,
+        number: int,
+        steps: deque[pb.Request],
+        sent: float,
+        request: Request,
     ) -> None:
         if subscription.number != number:
             return  # the session or the subscription has ended
         if request.reply.HasField("queue_declare_ok"):
             subscription.consume.queue = request.reply.queue_declare_ok.name
-        if request.error and not subscription.closing and self._is_temporary(subscription, request.error):
+        if request.error and self._is_temporary(subscription, request.error):
             self._retry(subscription)
         elif request.error or (steps and subscription.closing):
             self._end(subscription, request.error)
         elif steps:
-            self._next_step(subscription, steps)
+            self._next_step(session, subscription, steps)
         else:
             if subscription.window:
                 subscription.window.on_round_trip(self.now - sent)
-            self._activate(subscription, request.reply.consume_ok)
+            self._activate(session, subscription, request.reply.consume_ok)
 
-    def _activate(self, subscription: Subscription, accepted: pb.ConsumeOk) -> None:
+    def _activate(self, session: Session, subscription: Subscription, accepted: pb.ConsumeOk) -> None:
         if subscription.declare is not None and subscription.established:
             # The buffer is copied, because the application may take its last message at any time.
             if not any(last.header is GAP for last in list(subscription.buffer)[-1:]):
@@ -505,6 +606,8 @@ class Consumers:
             subscription.window, subscription.consume.prefetch_count = None, 0
         if subscription.next_offset is None and accepted.HasField("offset"):
             subscription.next_offset = accepted.offset
+        if subscription.claim:
+            self._on_claimed(session, subscription, subscription.claim, accepted.claim_grace_ms)
         if subscription.closing:
             self._send_cancel(subscription)
         self.fit_to_workers(subscription)
@@ -517,8 +620,10 @@ class Consumers:
         return subscription.established and (error.code in _TRANSIENT or is_missing_exchange)
 
     def _retry(self, subscription: Subscription) -> None:
-        self._detach(subscription, lambda: None)
         subscription.retry_at = self.now + (_RETRY_BACKOFF if subscription.declare is None else _EXCHANGE_RETRY_BACKOFF)
+        if subscription.closing:
+            return self._end(subscription)
+        self._detach(subscription, lambda: None)
         self._unsubscribed.append(subscription)
 
     def _send_cancel(self, subscription: Subscription) -> None:
@@ -538,6 +643,11 @@ class Consumers:
 
         if not error or subscription.pool:
             self.release_unseen(subscription.withdraw())
+        if (claim := subscription.claim) and error:
+            claim.grace = 0
+            self._end_claim(claim)
+        elif claim and claim.is_pending:
+            self._claim_and_cancel(claim, subscription.retry_at)
         self._detach(subscription, finish)
 
     def _detach(self, subscription: Subscription, then: Callable[[], None]) -> None:
@@ -609,7 +719,7 @@ class Consumers:
 
 def _settle_frame(consumer: int, ranges: list[list[Any]]) -> pb.ClientFrame:
     frame = pb.ClientFrame(settle=pb.Settle(consumer=consumer))
-    for first, last, outcome, delay_ms, unseen, reason, revoked in ranges:
+    for first, last, (outcome, delay_ms, unseen, reason, revoked) in ranges:
         tags = {"first": first, "last": last}
         frame.settle.settled.add(
             tags=tags, outcome=outcome, delay_ms=delay_ms, unseen=unseen, reason=reason, was_revoked=revoked

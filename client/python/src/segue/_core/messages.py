@@ -2,6 +2,7 @@
 
 import itertools
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from .._errors import Error, ErrorCode
 from .._values import RevokeReason
@@ -9,10 +10,13 @@ from ..v1 import client_pb2 as pb
 from ..v1 import shared_pb2, types_pb2
 from .session import Session
 
+if TYPE_CHECKING:
+    from .claims import Claim
+
 #: The header of a placeholder that marks where a subscriber to an exchange may have missed messages.
 GAP = types_pb2.MessageHeader()
 
-_REASONS = {
+_REASONS: dict[int, RevokeReason] = {
     shared_pb2.REVOKE_REASON_TIMED_OUT: RevokeReason.TIMED_OUT,
     shared_pb2.REVOKE_REASON_CANCELLED: RevokeReason.CANCELLED,
     shared_pb2.REVOKE_REASON_QUEUE_DELETED: RevokeReason.QUEUE_DELETED,
@@ -21,7 +25,7 @@ _REASONS = {
 
 @dataclass(slots=True, eq=False)
 class Message:
-    """A delivered message. `tag` is 0 if the message needs no settlement."""
+    """A delivered message. `tag` is 0 if the message needs no settlement. A claim changes the first three."""
 
     session: Session
     consumer: int
@@ -33,6 +37,10 @@ class Message:
     offset: int | None
     #: See DeliveryBatch.keys.
     key: int = 0
+    #: The claim of its consumer, and the values by which that names the delivery. See Deliver.first_ticket.
+    claim: "Claim | None" = None
+    source: int = 0
+    ticket: int = 0
     #: The cost of all messages that its subscription has buffered before it.
     position: int = 0
     settled: bool = False
@@ -42,12 +50,28 @@ class Message:
     is_counted: bool = True
 
     @property
+    def session_ended(self) -> bool:
+        """Any thread. Stays False while a claim is pending or has succeeded."""
+        session = self.session
+        # A claim replaces the session before that ends, and may have done so since the line above.
+        return session.ended and session is self.session
+
+    @property
     def revoked(self) -> bool:
         """Any thread. Requires a message that needs a settlement."""
-        return self.revoke_reason is not None or self.session.ended
+        return self.revoke_reason is not None or self.session_ended
 
 
-def unpack(session: Session, consumer: int, tag: int, batch: types_pb2.DeliveryBatch, bodies: bytes) -> list[Message]:
+def unpack(
+    session: Session,
+    consumer: int,
+    tag: int,
+    batch: types_pb2.DeliveryBatch,
+    bodies: bytes,
+    claim: "Claim | None" = None,
+    source: int = 0,
+    ticket: int = 0,
+) -> list[Message]:
     """Splits a batch whose tags start at `tag`, or are all 0. Raises Error if the batch is malformed."""
     headers, sizes = list(batch.messages.headers), list(batch.messages.sizes)
     indexes = list(batch.messages.header_index) or [0] * len(sizes)
@@ -60,15 +84,24 @@ def unpack(session: Session, consumer: int, tag: int, batch: types_pb2.DeliveryB
         raise Error(ErrorCode.FRAME_ERROR, "the router sent a malformed batch")
     starts = [0, *itertools.accumulate(sizes)]
     messages = [
-        Message(session, consumer, tag and tag + i, headers[at], bodies[start:end], flag, count, offset, key)
+        Message(
+            session, consumer, tag and tag + i, headers[at], bodies[start:end], flag, count, offset, key, claim, source,
+            ticket + i,
+        )
         for i, (at, start, end, flag, count, offset, key) in enumerate(
             zip(indexes, starts, starts[1:], flags, counts, offsets, keys)
         )
     ]
     if tag:
-        session.unsettled[consumer] += len(messages)
-        session.revocable.setdefault(consumer, {}).update(enumerate(messages, tag))
+        track(session, consumer, tag, messages)
     return messages
+
+
+def track(session: Session, consumer: int, first_tag: int, messages: list[Message]) -> None:
+    """Registers deliveries that need a settlement."""
+    if messages:
+        session.unsettled[consumer] += len(messages)
+        session.revocable.setdefault(consumer, {}).update(enumerate(messages, first_tag))
 
 
 def forget(message: Message) -> None:
@@ -78,9 +111,8 @@ def forget(message: Message) -> None:
         del revocable[message.consumer]
 
 
-def revoke(session: Session, frame: pb.Revoked) -> list[Message]:
-    """Flags the unsettled messages that a frame names, and returns them."""
-    reason = _REASONS.get(frame.reason, RevokeReason.REQUEUED)
+def find_revoked(session: Session, frame: pb.Revoked) -> list[Message]:
+    """Returns the unsettled messages that a frame names."""
     held = session.revocable.get(frame.consumer, {})
     revoked: list[Message] = []
     for each in frame.tags:
@@ -88,9 +120,14 @@ def revoke(session: Session, frame: pb.Revoked) -> list[Message]:
         tags = range(each.first, each.last + 1)
         candidates = tags if each.last - each.first < len(held) else held
         revoked += [held[tag] for tag in candidates if tag in tags and tag in held]
-    for message in revoked:
+    return list(dict.fromkeys(revoked))
+
+
+def revoke(messages: list[Message], cause: int) -> None:
+    """Flags messages with the reason of a Revoked frame."""
+    reason = _REASONS.get(cause, RevokeReason.REQUEUED)
+    for message in messages:
         message.revoke_reason = message.revoke_reason or reason
         if reason is not RevokeReason.CANCELLED:  # a cancelled delivery counts until it is settled or times out
             message.is_counted = False
             forget(message)
-    return revoked

@@ -35,7 +35,7 @@ class Pool:
     def count_orphans(self) -> int:
         """Returns the number of jobs that occupy a worker, although the broker no longer counts them."""
         running = (job.message for job in self.jobs.copy() if job.is_running)
-        return sum(message.session.ended or not message.is_counted for message in running)
+        return sum(message.session_ended or not message.is_counted for message in running)
 
     def is_key_busy(self, message: Message) -> bool:
         """Any thread. Returns True if a running job has the message's key, and has not passed it on by settling."""

@@ -41,14 +41,14 @@ class Protocol:
         self.routers = Routers(options.endpoints, options.shuffle_routers)
         self.requests = Requests()
         self.publishes = Publishes(options)
-        self.consumers = Consumers(self.requests)
+        self.consumers = Consumers(self.requests, self._after_revocation)
         self.calls = Calls(self.consumers, self.publishes)
         warn = partial(self._emit, log.warning, "a job with the routing key %r has failed: %s")
         self.jobs = Jobs(self.consumers, self.publishes.rejections, warn)
         self.session: Session | None = None
         #: Fires when a session opens.
         self.opened = Signal()
-        #: Fires when deliveries are revoked, also by the end of their session.
+        #: Fires when deliveries are revoked, also by the end of their session or claim.
         self.revoked = Signal()
         #: Set once the connection has ended for good.
         self.error: Error | None = None
@@ -83,6 +83,7 @@ class Protocol:
             return
         self.error = error
         self._emit(self._options.on_state, ConnectionState.CLOSED, None if error.code == ErrorCode.CLOSED else error)
+        self.consumers.expire_claims(math.inf)
         if session := self.open_session:
             self._end(session)
             self.consumers.send(session)
@@ -104,7 +105,12 @@ class Protocol:
         `read_at` is when the socket was last read. The router's silence counts only up to then, because this thread may
         have been kept from running since.
         """
-        session, self.consumers.now = self.session, now
+        self.consumers.now = now
+        # The claims expire first, so that no Consume names a delivery after its grace period.
+        return min(self.consumers.expire_claims(now), self._poll_session(now, read_at))
+
+    def _poll_session(self, now: float, read_at: float | None) -> float:
+        session = self.session
         if self.error:
             return now
         if not session:
@@ -132,7 +138,7 @@ class Protocol:
         self.requests.send(session, defers)
         if session.departure:
             if defers and not (self.calls.awaits_reply or self.publishes.awaits_confirm or self.requests.awaits_reply):
-                session.send(pb.ClientFrame(close=pb.Close()))
+                session.send(pb.ClientFrame(close=pb.Close(will_claim=True)))
                 session.has_left = True
                 self.lose(Error(ErrorCode.CONNECTION_FORCED, session.departure[0].reason), now)
                 return now
@@ -163,6 +169,8 @@ class Protocol:
         if not session:
             return
         self.consumers.now = now
+        if session.open:
+            self.consumers.hold_jobs(session)
         self._end(session)
         if session.departure:
             self.routers.moved()
@@ -214,12 +222,16 @@ class Protocol:
         return has_fixed_password and now - self._refused_since >= _MAX_REFUSED_TIME
 
     def _defers_work(self, session: Session, now: float) -> bool:
-        """Returns True if new work must wait for a move. While the application has jobs, it can use the connection."""
-        if not session.departure or self.consumers.has_jobs(session) or now >= (session.defers_until or math.inf):
+        """Returns True if new work must wait for a move. Until a move can start, the application uses the session."""
+        if not session.departure or self._has_jobs(session) or now >= (session.defers_until or math.inf):
             session.defers_until = None
         elif not session.defers_until:
             session.defers_until = now + _MAX_DEFERRAL
         return session.defers_until is not None
+
+    def _has_jobs(self, session: Session) -> bool:
+        """Returns True if a move must wait for a job. No claim keeps the queues of a session, which a job may need."""
+        return self.consumers.has_jobs(session, self.calls.awaits_reply or bool(self.requests.temporary_queues))
 
     def _emit(self, function: Callable[..., object] | None, *arguments: object) -> None:
         if function:

@@ -46,6 +46,8 @@ class Requests:
 
     def __init__(self) -> None:
         self.catalog_index = 0
+        #: The names of the session's exclusive queues. All auto-delete ones, whose end is unknown, share "".
+        self.temporary_queues: set[str] = set()
         self._ids = itertools.count(1)
         self._waiting: OrderedDict[int, Request] = OrderedDict()
         self._sent: dict[int, Request] = {}
@@ -90,10 +92,16 @@ class Requests:
         self.catalog_index = max(self.catalog_index, reply.catalog_index)
         if request := self._sent.pop(reply.request_id, None):
             request.reply, request.bodies = reply, bodies
+            operation = request.frame.request
+            if reply.HasField("queue_declare_ok") and operation.queue_declare.exclusive:
+                self.temporary_queues.add("" if operation.queue_declare.auto_delete else reply.queue_declare_ok.name)
+            elif reply.HasField("queue_delete_ok"):
+                self.temporary_queues.discard(operation.queue_delete.name)
             self.finish(request, Error(reply.error.code, reply.error.text) if reply.HasField("error") else None)
 
     def end_session(self, reason: Error) -> None:
         text = f"the connection was lost, so the operation may or may not have taken effect ({reason})"
+        self.temporary_queues.clear()
         sent, waiting = self._sent, self._waiting
         self._sent, self._waiting = {}, OrderedDict()
         for request in [*sent.values(), *waiting.values()]:
