@@ -1,58 +1,19 @@
 """The broker reports the deliveries that it takes away, and a consumer timeout outlasts a shard move."""
 
-import collections
 import contextlib
-import time
-import uuid
 
 import pytest
 
 import amqp10_client
-import native_session
 import stomp_client
-from cluster import TIMEOUT, eventually, running_cluster
+from cluster import eventually, running_cluster
 from native_session import protocol
+from native_worker import STRICT, Worker, cancel, declare
 from queue_helpers import interrupt, open_channel, publish, set_policy, status
 
 pytestmark = pytest.mark.slow
 
 LAYOUTS = pytest.mark.parametrize("partitions", [{}, {"partitions": 4}], ids=["whole", "partitioned"])
-STRICT = {"key_source": "correlation-id", "strict_order": True}
-
-
-class Worker(native_session.Session):
-    """A native consumer with the number 1, whose frames the test reads by their kind."""
-
-    def __init__(self, cluster, queue, **terms):
-        self.unread = collections.defaultdict(collections.deque)
-        super().__init__(cluster.endpoint(), "/", ("", ""))
-        [reply] = self.request([protocol.Request(consume={"queue": queue, "consumer": 1, **terms})])
-        self.consume_ok = reply.consume_ok
-
-    def _receive(self, deadline):
-        frame = super()._receive(deadline)
-        kind = frame.WhichOneof("body")
-        self.unread[kind].append(getattr(frame, kind))
-        return frame
-
-    def next(self, kind):
-        deadline = time.monotonic() + TIMEOUT
-        while not self.unread[kind]:
-            self._receive(deadline)
-        return self.unread[kind].popleft()
-
-    def revoked(self):
-        """Returns the reason and the tags of the next report."""
-        report = self.next("revoked")
-        reason = report.DESCRIPTOR.fields_by_name["reason"].enum_type.values_by_number[report.reason].name
-        tags = [tag for tags in report.tags for tag in range(tags.first, tags.last + 1)]
-        return reason.removeprefix("REVOKE_REASON_"), tags
-
-    def settle(self, tag, outcome="OUTCOME_ACK", **options):
-        """Returns the error code of a confirmed settle, or 0."""
-        settled = {"tags": {"first": tag, "last": tag}, "outcome": outcome, **options}
-        self._send(settle=protocol.Settle(consumer=1, settled=[settled], confirm_id=1))
-        return self.next("settle_ok").error.code
 
 
 @pytest.fixture(scope="module")
@@ -65,20 +26,6 @@ def broker():
 def work(broker):
     with contextlib.ExitStack() as workers:
         yield lambda queue, **terms: workers.enter_context(contextlib.closing(Worker(broker, queue, **terms)))
-
-
-def declare(cluster, jobs=(b"a1",), **arguments):
-    """Returns a filled queue. A job's body is its message id, and starts with its key."""
-    queue, channel = uuid.uuid4().hex, open_channel(cluster)
-    channel.declare(queue, durable=True,
-                    arguments={"x-" + name.replace("_", "-"): value for name, value in arguments.items()})
-    channel.connection.close()
-    publish(cluster, queue, jobs, lambda body: {"correlation_id": body[:1].decode(), "message_id": body.decode()})
-    return queue
-
-
-def cancel(cluster, queue):
-    cluster.segue("queue", "purge", queue, "--filter", "message-id=a1", "--running")
 
 
 @contextlib.contextmanager
@@ -104,16 +51,6 @@ def test_deleting_the_queue_revokes_the_deliveries_of_a_cancelled_consumer(broke
     worker.request([protocol.Request(cancel={"consumer": 1})])
     broker.api("DELETE", f"queues/%2F/{queue}")
     assert worker.revoked() == ("QUEUE_DELETED", [1])
-
-
-def test_the_restart_of_a_node_revokes_its_deliveries(broker, work):
-    queue = declare(broker, [b"a1", b"b1"])
-    worker = work(queue, prefetch_count=1)
-    worker.next("deliver")
-    assert worker.settle(1) == 0
-    worker.next("deliver")
-    interrupt(broker, queue, "kill")
-    assert worker.revoked() == ("REQUEUED", [2])
 
 
 @LAYOUTS

@@ -40,7 +40,7 @@ class Ended(Exception):
 class Session:
     """Pipelines requests and publishes. Settles each delivery with `outcome`, or holds it if that is 0."""
 
-    def __init__(self, endpoint, vhost, login):
+    def __init__(self, endpoint, vhost, login, **hello):
         self.outcome = 0
         self._socket = zmq.Context.instance().socket(zmq.DEALER)
         self._socket.linger = self._socket.sndhwm = self._socket.rcvhwm = 0
@@ -49,7 +49,7 @@ class Session:
         self._epoch = random.SystemRandom().getrandbits(63) + 1
         self._sequence = self._last_id = self._last_message = self._used_credit = 0
         self._send(hello=protocol.Hello(protocol_version=1, vhost=vhost, user=login[0], password=login[1],
-                                        heartbeat_ms=600_000, producer_id=b"%d" % self._epoch))
+                                        heartbeat_ms=600_000, producer_id=b"%d" % self._epoch, **hello))
         try:
             self._credit = self._receive(time.monotonic() + ANSWER_SECONDS).hello_ok.publish_credit
         except Ended:
