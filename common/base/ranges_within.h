@@ -18,4 +18,15 @@ inline std::vector<NumberRange> ranges_within(const RangeSet& set, NumberRange b
   return parts;
 }
 
+/// Returns the parts of `bounds` that are not in `set`, in ascending order.
+inline std::vector<NumberRange> ranges_outside(const RangeSet& set, NumberRange bounds) {
+  std::vector<NumberRange> parts;
+  for (const NumberRange& inside : ranges_within(set, bounds)) {
+    if (inside.first > bounds.first) parts.push_back({bounds.first, inside.first - 1});
+    bounds.first = inside.last + 1;
+  }
+  if (bounds.first <= bounds.last) parts.push_back(bounds);
+  return parts;
+}
+
 }  // namespace segue

@@ -146,6 +146,7 @@ struct TimeoutsConfig {
   std::chrono::milliseconds shard_unavailable_timeout{std::chrono::seconds(30)};
   std::chrono::milliseconds request{std::chrono::seconds(10)};
   std::chrono::milliseconds shutdown{std::chrono::seconds(10)};
+  std::chrono::milliseconds claim_grace{std::chrono::seconds(30)};
   std::chrono::milliseconds producer_deduplication{std::chrono::hours(1)};
   std::chrono::milliseconds reconnect_min{50};
   std::chrono::milliseconds reconnect_max{std::chrono::seconds(2)};

@@ -269,9 +269,13 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"timeouts.request", kDuration, false, "10s", 100, kHour, "",
      "Timeout for requests such as declare, bind and get.", SEGUE_FIELD(timeouts.request)},
     {"timeouts.shutdown", kDuration, false, "10s", 0, kHour, "",
-     "Time allowed for draining during a graceful shutdown, and for a native client to finish its "
-     "jobs before it moves to another router.",
+     "Time allowed for draining during a graceful shutdown, and for a native client to finish the "
+     "work that it cannot take to another router.",
      SEGUE_FIELD(timeouts.shutdown)},
+    {"timeouts.claim_grace", kDuration, false, "30s", 0, kHour, "",
+     "How long the running jobs of a native client wait for its claim after its router has stopped "
+     "or died. 0 switches claims off.",
+     SEGUE_FIELD(timeouts.claim_grace)},
     {"timeouts.producer_deduplication", kDuration, false, "1h", kSecond, 30 * kDay, "",
      "How long nodes remember an idle producer. A message resent later may be stored twice.",
      SEGUE_FIELD(timeouts.producer_deduplication)},

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/base/ranges_within.h"
 
 namespace segue::node {
 
@@ -612,6 +613,42 @@ void LaneMessages::take(const MessageRun& run) {
   take_ready(run);
   unacked_ += run.count;
   totals_->unacked += run.count;
+}
+
+void LaneMessages::pass_over(Sequence last, bool awaits_keys, const storage::MessageStore& disk) {
+  if (last < cursor_) return;
+  for (const NumberRange& range : find_waiting({cursor_.value, last.value}, disk)) {
+    if (awaits_keys) {
+      sets_.edit().deferred.add_unchecked(range);
+    } else {
+      sets_.edit().requeued.add(range);
+      if (by_sequence_) add_unkeyed(range);
+    }
+  }
+  skip_to(last.next());
+}
+
+std::vector<NumberRange> LaneMessages::take_anywhere(NumberRange range, bool awaits_keys,
+                                                     const storage::MessageStore& disk) {
+  const std::vector<NumberRange> found = find_waiting(range, disk);
+  if (!found.empty()) pass_over(Sequence{found.back().last}, awaits_keys, disk);
+  std::vector<NumberRange> taken = withdraw(found);
+  for (const NumberRange& part : taken) {
+    end_unkeyed(part);
+    unacked_ += part.count();
+    totals_->unacked += part.count();
+  }
+  return taken;
+}
+
+bool LaneMessages::take_cancelled(NumberRange range, bool awaits_keys,
+                                  const storage::MessageStore& disk) {
+  if (first_present(range, disk) || !ranges_within(replaced(), range).empty()) return false;
+  pass_over(Sequence{range.last}, awaits_keys, disk);
+  add_cancelled(range);
+  unacked_ += range.count();
+  totals_->unacked += range.count();
+  return true;
 }
 
 void LaneMessages::make_ready(NumberRange range) {

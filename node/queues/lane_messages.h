@@ -251,6 +251,14 @@ class LaneMessages {
   /// Marks the messages in `run` as delivered and unacknowledged. They must be a prefix of the
   /// messages from next() or next_at().
   void take(const MessageRun& run);
+  /// Like take(), but for the ready messages in `range`, which may be anywhere in the lane or only
+  /// on disk. Returns their ranges. The earlier ready messages keep their order. `awaits_keys` is
+  /// true in a partition whose keys may have to wait for an old one.
+  std::vector<NumberRange> take_anywhere(NumberRange range, bool awaits_keys,
+                                         const storage::MessageStore& disk);
+  /// Makes messages that the log has removed unacknowledged and cancelled(). Returns false and does
+  /// nothing if any of them exists.
+  bool take_cancelled(NumberRange range, bool awaits_keys, const storage::MessageStore& disk);
   /// Lowers the unacknowledged count for `count` messages that are about to be removed or requeued.
   void end_unacked(std::uint64_t count);
   /// Requeues delivered messages. They keep their original positions in the queue.
@@ -310,7 +318,8 @@ class LaneMessages {
   /// Returns the unacknowledged messages that the log has removed, because they were replaced or
   /// cancelled. They must not be requeued.
   const RangeSet& replaced() const { return sets_->replaced; }
-  /// Returns the part of replaced() that was cancelled on this node.
+  /// Returns the messages of replaced() whose jobs were cancelled, as opposed to replaced by a
+  /// newer value. A shard move does not carry this distinction.
   const RangeSet& cancelled() const { return sets_->cancelled; }
   void end_replaced(NumberRange range);
   void take_expired(const MessageRun& run) { take_ready(run); }
@@ -410,6 +419,8 @@ class LaneMessages {
   void skip_dead_gap();
   /// Moves `cursor_` past messages that will not be delivered.
   void skip_to(Sequence sequence);
+  /// Moves `cursor_` past `last`. The ready messages that it passes stay ready.
+  void pass_over(Sequence last, bool awaits_keys, const storage::MessageStore& disk);
   void advance_cursor(const MessageRun& run);
   void take_ready(const MessageRun& run);
   /// Returns the first run of unsettled messages within `range`, whether in memory or on disk.

@@ -55,6 +55,8 @@ struct Lane {
   bool exported = false;     // true while the shard logs its transient queues for a move or a stop
   bool handed_over = false;  // true if the messages come from a move or an orderly stop
   bool files_counted = false;  // see count_files()
+  /// True after a restart or failover, while routers may still reclaim some of the ready messages.
+  bool awaits_holders = false;
 
   /// Returns true if changes to the messages go through the shard's log and into checkpoints.
   bool logged() const { return messages.durable() || exported; }
@@ -78,6 +80,8 @@ struct Lane {
   /// Returns true while a last-value queue rebuilds its index. No message may be delivered or
   /// dropped meanwhile, because it may still have to replace an older one.
   bool awaits_index() const { return last_values && !last_values->is_built(); }
+  /// Returns true if no message may expire at the moment.
+  bool defers_expiry() const { return awaits_holders || awaits_index(); }
   /// Returns true if a consumer with credit or a get request is waiting on the queue.
   bool has_waiting_readers() const;
   /// Like LaneMessages::attach_totals(), but also moves the memory of a stream's positions.

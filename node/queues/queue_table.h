@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "node/queues/consumer/kept_keys.h"
 #include "node/queues/consumer/lookahead_pool.h"
 #include "node/queues/lane_timers.h"
 #include "node/queues/node_activity.h"
@@ -124,7 +123,6 @@ class QueueTable {
   NodeActivity& activity() { return activity_; }
   const NodeActivity& activity() const { return activity_; }
   Tracer& tracer() { return tracer_; }
-  KeptKeys& kept_keys() { return kept_keys_; }
   LookaheadPool& lookahead() { return lookahead_; }
   /// Returns the budget of the queue that Delivery is serving, or else of newly arrived gets.
   ScanBudget& scans() { return scans_; }
@@ -174,7 +172,6 @@ class QueueTable {
  private:
   NodeActivity activity_;
   Tracer tracer_;
-  KeptKeys kept_keys_;
   LookaheadPool lookahead_;
   ScanBudget scans_;
   std::vector<RetrySchedule> discarded_backoffs_;

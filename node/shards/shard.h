@@ -50,6 +50,8 @@ struct Shard {
   /// Changes whenever the transient queues start empty. They include it in the producer id of their
   /// dead letters, because they may then reuse dead-letter numbers.
   std::uint64_t transient_id = 0;
+  /// The generation whose deliveries may be reclaimed from the recovered messages, or 0.
+  std::uint64_t recovered_generation = 0;
   std::int64_t serving_since_ms = 0;     // wall-clock time
   std::optional<v1::Throttle> throttle;  // see ShardHost::throttle()
 };

@@ -30,6 +30,9 @@ Status ShardLeader::propose(ShardCommand& command, bool sync) {
   auto* enqueue = std::get_if<EnqueueCommand>(&command);
   if (enqueue != nullptr) enqueue->time_ms = next_time_ms();
   if (auto* dead = std::get_if<DeadLetterCommand>(&command)) dead->time_ms = next_time_ms();
+  auto* raise = std::get_if<DeliveryWatermarkCommand>(&command);
+  if (enqueue != nullptr) enqueue->generation = unlogged_generation_;
+  if (raise != nullptr) raise->generation = unlogged_generation_;
   Proposal proposal;
   proposal.command = encode_command(command);
   if (enqueue != nullptr && enqueue->batch) {
@@ -41,6 +44,7 @@ Status ShardLeader::propose(ShardCommand& command, bool sync) {
   proposal.uses_reserve = enqueue == nullptr || enqueue->was_unlogged;
   SEGUE_ASSIGN_OR_RETURN(index, log_->propose(std::move(proposal)));
   SEGUE_CHECK(index > last_index());
+  if (enqueue != nullptr || raise != nullptr) unlogged_generation_ = 0;
   if (enqueue != nullptr) {
     for (const EnqueueTarget& target : enqueue->targets) {
       LaneMessages& messages = context_.queues.find(target.queue)->messages;
@@ -127,6 +131,16 @@ Status ShardLeader::change_position(Queue& stream, const std::string& reader, Se
   SEGUE_RETURN_IF_ERROR(propose(command, true));
   stream.set_position(reader, position);
   return {};
+}
+
+void ShardLeader::log_generation(const Lane& lane) {
+  // The enqueue of an unlogged message logs the generation, if that message is ever logged.
+  if (unlogged_generation_ == 0 || !lane.messages.durable() ||
+      lane.messages.unlogged_from() != kNoSequence)
+    return;
+  ShardCommand command(DeliveryWatermarkCommand{lane.messages.id(), {}});
+  // If the log is full, the next delivery tries again. Until then, a crash redelivers the messages.
+  static_cast<void>(propose(command, false));
 }
 
 void ShardLeader::propose_watermark(Lane& lane) {

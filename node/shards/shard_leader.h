@@ -93,6 +93,12 @@ class ShardLeader {
   void delete_lane(Lane& lane);
   /// Retries delivery from the queues for which propose_watermark() failed because the log was
   /// full.
+  /// Sets the id of this period of serving, which the next enqueue or watermark logs. A later
+  /// leader thereby knows whose deliveries refer to the positions in its log. See v1::Reclaim.
+  void set_generation(std::uint64_t generation) { generation_ = unlogged_generation_ = generation; }
+  std::uint64_t generation() const { return generation_; }
+  /// Logs the generation, unless that has been done. Call when a consumer gets messages of `lane`.
+  void log_generation(const Lane& lane);
   void on_tick();
 
  private:
@@ -111,8 +117,10 @@ class ShardLeader {
   std::unique_ptr<CommandLog> log_;  // null until start()
   std::deque<Pending> pending_;      // commands waiting to commit, in log order
   std::vector<QueueId> watermark_retries_;
-  std::int64_t time_ms_ = 0;             // the time of the last proposal
-  std::uint64_t last_write_number_ = 0;  // see ShardContext::write_number
+  std::uint64_t generation_ = 0;
+  std::uint64_t unlogged_generation_ = 0;  // 0 once a command with the generation was proposed
+  std::int64_t time_ms_ = 0;               // the time of the last proposal
+  std::uint64_t last_write_number_ = 0;    // see ShardContext::write_number
   std::function<void(storage::ReplayedRecord)> listener_;
 };
 

@@ -5,6 +5,7 @@
 #include <functional>
 #include <utility>
 
+#include "common/base/ranges_within.h"
 #include "common/proto_helpers/message_state.h"
 
 namespace segue::node {
@@ -94,12 +95,10 @@ template <typename Inside, typename Outside>
 bool split(NumberRange sequences, const RangeSet& set, const Inside& inside,
            const Outside& outside) {
   std::uint64_t at = sequences.first;
-  for (NumberRange part;
-       at <= sequences.last && set.find_from(at, &part) && part.first <= sequences.last;
-       at = part.last + 1) {
-    part = {std::max(part.first, at), std::min(part.last, sequences.last)};
+  for (const NumberRange& part : ranges_within(set, sequences)) {
     if (part.first > at) outside(NumberRange{at, part.first - 1});
     inside(part);
+    at = part.last + 1;
   }
   if (at == sequences.first) return false;
   if (at <= sequences.last) outside(NumberRange{at, sequences.last});
@@ -335,7 +334,7 @@ LaneMessages::Next ShardSettler::next_at(Lane& lane, Sequence sequence, std::uin
 }
 
 void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
-  if (found.empty() || lane.awaits_index()) return;
+  if (found.empty() || lane.defers_expiry()) return;
   // Delivery may have stopped at the limit on deferred ranges.
   if (lane.messages.deferred().awaited()) wake(lane);
   // A reserved message is being copied to another queue, so it must not become a dead letter too.

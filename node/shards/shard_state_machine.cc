@@ -132,6 +132,7 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   kept_transient_id_ = state.kept_transient_id();
   if (state.has_seal()) seal_ = SealCommand{state.seal().copy(), state.seal().record_version()};
   time_ms_ = state.time_ms();
+  generation_ = state.generation();
   next_dead_number_ = std::max(next_dead_number_, state.next_dead_letter());
   replica_.position = {state.last_entry().epoch(), state.last_entry().index()};
   replica_.catalog_index = state.last_entry().catalog_index();
@@ -202,6 +203,7 @@ std::string ShardStateMachine::snapshot() const {
   state.set_epoch(epoch_);
   state.set_kept_transient_id(kept_transient_id_);
   state.set_time_ms(time_ms_);
+  state.set_generation(generation_);
   state.set_next_dead_letter(next_dead_number_);
   if (seal_) {
     state.mutable_seal()->set_copy(seal_->copy);
@@ -310,7 +312,7 @@ void ShardStateMachine::log_transient(bool on) {
   }
 }
 
-bool ShardStateMachine::keep_transient(std::uint64_t transient_id) {
+bool ShardStateMachine::keep_transient(std::uint64_t transient_id, std::uint64_t generation) {
   bool has_transient = false;
   for (Lane* lane : lanes_) {
     if (lane->messages.durable()) continue;
@@ -319,6 +321,7 @@ bool ShardStateMachine::keep_transient(std::uint64_t transient_id) {
   }
   if (!has_transient) return false;
   kept_transient_id_ = transient_id;
+  generation_ = generation;
   log_transient(true);
   return true;
 }
@@ -415,8 +418,7 @@ void ShardStateMachine::define_groups(Lane& lane) {
   if (!lane.groups) {
     lane.groups = std::make_unique<MessageGroups>(
         lane.messages.id(), lane.messages.totals().vhost, context_.queues.lookahead(),
-        context_.memory, context_.queues.kept_keys(),
-        [&lane](NumberRange sequences) { lane.messages.add_unkeyed(sequences); });
+        context_.memory, [&lane](NumberRange sequences) { lane.messages.add_unkeyed(sequences); });
     for (const auto& [first, last] : lane.messages.requeued().ranges())
       lane.groups->on_requeued({first, last});
     lane.messages.forget_keys();
@@ -550,6 +552,7 @@ void ShardStateMachine::remember_ids(const EnqueueCommand& command) {
 
 void ShardStateMachine::apply(const EnqueueCommand& command) {
   time_ms_ = command.time_ms;
+  if (command.generation != 0) generation_ = command.generation;
   BatchKeys keys(command.batch.get());
   for (const EnqueueTarget& target : command.targets) {
     if (target.first_dead_number > 0) {
@@ -632,6 +635,7 @@ void ShardStateMachine::apply(const DeadLetterCommand& command) {
 }
 
 void ShardStateMachine::apply(const DeliveryWatermarkCommand& command) {
+  if (command.generation != 0) generation_ = command.generation;
   Lane* lane = find_for_apply(command.queue);
   if (lane == nullptr) return;
   if (!command.reader.empty()) {

@@ -91,7 +91,8 @@ class ShardStateMachine {
   void log_transient(bool on);
   /// Makes the transient queues survive the next start, and logs them until its EpochStartCommand.
   /// Returns false if there are none. `transient_id` is the Shard::transient_id.
-  bool keep_transient(std::uint64_t transient_id);
+  /// Stores `generation` too, because transient queues do not log it.
+  bool keep_transient(std::uint64_t transient_id, std::uint64_t generation);
   /// Returns the id with which an orderly stop has kept the transient queues, or 0.
   std::uint64_t kept_transient_id() const { return kept_transient_id_; }
   /// Destroys all queues, but keeps their files. Requires that the shard is not serving.
@@ -101,6 +102,8 @@ class ShardStateMachine {
   std::uint64_t epoch() const { return epoch_; }
   const std::optional<SealCommand>& seal() const { return seal_; }
   std::int64_t time_ms() const { return time_ms_; }
+  /// See v1::ShardState.generation.
+  std::uint64_t generation() const { return generation_; }
 
   // ---- Applying
 
@@ -189,6 +192,7 @@ class ShardStateMachine {
   std::uint64_t epoch_ = 0;
   std::optional<SealCommand> seal_;
   std::int64_t time_ms_ = 0;
+  std::uint64_t generation_ = 0;
   std::uint64_t next_dead_number_ = 0;   // above the numbers of all logged dead letters
   std::uint64_t first_dead_number_ = 0;  // the lowest number that this leader may assign
   storage::MissingMessages missing_;

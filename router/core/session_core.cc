@@ -419,9 +419,12 @@ void SessionCore::destroy_session(SessionId id) {
   session->output().on_closed(*session, draining_);
   paths_.publish.end_session(*session);
   // A client disconnects when it misses heartbeats because the router is paused.
-  if (draining_ || session->is_leaving() || time_.recent_pause > session->output().heartbeat())
+  if (time_.recent_pause > session->output().heartbeat() || (draining_ && session->was_closed()))
     session->set_interrupted();
-  paths_.delivery.end_session(*session);
+  // A worker that dies or closes while it should move will not claim its jobs.
+  const bool awaits_claims = session->interrupted();
+  if (draining_ || session->is_leaving()) session->set_interrupted();
+  paths_.delivery.end_session(*session, awaits_claims);
   paths_.request.end_session(*session);
   log_closed(*session);
   sessions_to_check_.erase(id);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/base/ranges_within.h"
 #include "common/messages/failure_reason.h"
 
 namespace segue::router {
@@ -11,25 +12,19 @@ namespace segue::router {
 void Subscription::add_settled(NumberRange numbers) {
   on_sent(numbers.last);
   if (!suspects.empty()) suspects.remove(numbers);
-  consumer->settled_ranges -= settled.ranges().size();
+  const std::size_t ranges = settled.ranges().size();
   settled.add(numbers);
-  consumer->settled_ranges += settled.ranges().size();
+  if (consumer != nullptr) consumer->settled_ranges += settled.ranges().size() - ranges;
 }
 
-void Subscription::reset() {
-  base += std::exchange(delivered, 0);
-  consumer->settled_ranges -= settled.ranges().size();
-  settled.clear();
-  unsent.clear();
-  suspects.clear();
-  expects_trial = false;
-  revoked.clear();
-  state = State::kWaiting;
+std::uint64_t Subscription::written() const {
+  return consumer != nullptr && consumer->tags ? consumer->tags->written_through(id) : delivered;
 }
 
 bool Consumer::has_unwritten() const {
   std::uint64_t received = 0;
-  for (const Subscription& one : subscriptions) received += one.delivered - one.settled.count();
+  for (const Subscription& one : subscriptions)
+    received += one.delivered - one.settled.count() - one.postponed_numbers.count();
   return shared != nullptr && received > unsettled();
 }
 
@@ -39,8 +34,8 @@ std::uint64_t max_waiting_acks(const Subscription& subscription, const v1::PeerS
   // Room that was granted to a subscription must not stay unused.
   if (subscription.terms.may_return_unsent()) return 0;
   // Only AMQP consumers have a channel. The ZeroMQ clients batch their own acks.
-  if (subscription.consumer->channel == 0 || settle.confirm_id() != 0 ||
-      subscription.terms.prefetch_bytes() > 0 ||
+  if (subscription.consumer == nullptr || subscription.consumer->channel == 0 ||
+      settle.confirm_id() != 0 || subscription.terms.prefetch_bytes() > 0 ||
       !std::all_of(settle.settled().begin(), settle.settled().end(), is_ack)) {
     return 0;
   }
@@ -67,28 +62,30 @@ TranslatedSettle translate(const Subscription& subscription, const v1::Settle& s
       result.invalid = invalid;
       continue;
     }
-    std::uint64_t first = settled.tags().first();
-    std::uint64_t last = settled.tags().last();
-    if (last > subscription.last_tag()) {
-      result.invalid = fmt::format("tag {} was not delivered; the last delivered tag is {}", last,
-                                   subscription.last_tag());
-      last = subscription.last_tag();
-      if (first > last) continue;
+    NumberRange numbers{settled.tags().first(), settled.tags().last()};
+    if (numbers.last > subscription.delivered) {
+      result.invalid = fmt::format("tag {} was not delivered; the last delivered tag is {}",
+                                   numbers.last, subscription.delivered);
+      numbers.last = subscription.delivered;
     }
-    if (first <= subscription.base) {
-      result.stale = true;
-      first = subscription.base + 1;
-      if (first > last) continue;
+    const auto add = [&](NumberRange part) {
+      v1::SettledTags& translated = *result.settle.add_settled();
+      translated.mutable_tags()->set_first(part.first);
+      translated.mutable_tags()->set_last(part.last);
+      translated.set_outcome(settled.outcome());
+      translated.set_delay_ms(settled.delay_ms());
+      translated.set_unseen(settled.unseen());
+      translated.set_is_nack(settled.is_nack());
+      translated.set_was_revoked(settled.was_revoked());
+      if (!settled.reason().empty()) translated.set_reason(failure_reason(settled.reason()));
+    };
+    if (numbers.first <= subscription.lost_through) {
+      const NumberRange old{numbers.first, std::min(numbers.last, subscription.lost_through)};
+      result.stale |= !ranges_within(subscription.settled, old).empty();
+      for (const NumberRange& part : ranges_outside(subscription.settled, old)) add(part);
+      numbers.first = old.last + 1;
     }
-    v1::SettledTags& translated = *result.settle.add_settled();
-    translated.mutable_tags()->set_first(first - subscription.base);
-    translated.mutable_tags()->set_last(last - subscription.base);
-    translated.set_outcome(settled.outcome());
-    translated.set_delay_ms(settled.delay_ms());
-    translated.set_unseen(settled.unseen());
-    translated.set_is_nack(settled.is_nack());
-    translated.set_was_revoked(settled.was_revoked());
-    if (!settled.reason().empty()) translated.set_reason(failure_reason(settled.reason()));
+    if (numbers.first <= numbers.last) add(numbers);
   }
   return result;
 }

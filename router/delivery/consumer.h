@@ -7,10 +7,12 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "common/base/clock.h"
 #include "common/base/range_set.h"
 #include "router/base/ids.h"
+#include "router/delivery/held_deliveries.h"
 #include "router/delivery/tag_map.h"
 #include "router/flow/memory_pool.h"
 #include "router/nodes/shard_routes.h"
@@ -23,8 +25,8 @@ namespace segue::router {
 class SharedPrefetch;
 struct Consumer;
 
-/// A consumer's subscription to one queue or partition. If the router reconnects to the node, it
-/// resubscribes, and the subscription's tags stay consecutive.
+/// The subscription of a consumer, or of a session's gets, to one queue or partition. If the router
+/// reconnects to the node, it resubscribes, and the delivery numbers continue.
 struct Subscription {
   enum class State {
     kWaiting,     // not subscribed, because the queue's node is down
@@ -33,20 +35,37 @@ struct Subscription {
     kCancelled,   // no more deliveries arrive, but earlier ones can still be settled
   };
 
-  ConsumerId id;  // identifies the subscription to nodes
-  Consumer* consumer = nullptr;
+  /// Whether the node knows the client's deliveries. See Reclaims.
+  enum class Hold {
+    kConfirmed,
+    kLost,      // the next Subscribe must report them
+    kReported,  // waiting for v1::Reclaimed
+  };
+
+  ConsumerId id;                 // identifies the subscription to nodes
+  Consumer* consumer = nullptr;  // null for gets
   QueueId queue;
   const ShardRoute* route = nullptr;
   v1::Subscribe terms;
   State state = State::kWaiting;
   TimePoint deadline = TimePoint::max();  // for the reply to the consumer's Consume or Cancel
-  /// The offset that converts the node's delivery numbers to tags: tag = base + number. It is
-  /// needed because the node restarts at 1 whenever the router resubscribes.
-  std::uint64_t base = 0;
   std::uint64_t delivered = 0;
   /// The node's numbers for the deliveries that were acked, rejected or requeued. Using a set makes
-  /// a repeated ack count only once.
+  /// a repeated ack count only once. Includes those that a failure has taken from the client.
   RangeSet settled;
+  std::uint64_t lost_through = 0;  // the highest number that a failure has taken
+  HeldDeliveries held;
+  std::size_t counted_held_bytes = 0;  // its part of Consumer::held_bytes
+  Hold hold = Hold::kConfirmed;
+  /// A settle that waits until `hold` is kConfirmed, and its id in SettleConfirms or 0.
+  struct Postponed {
+    v1::Settle settle;
+    std::uint64_t confirm_id;
+  };
+  std::vector<Postponed> postponed;
+  RangeSet postponed_numbers;
+  /// See v1::Claim.acked. Kept until the node has answered.
+  std::vector<NumberRange> acked_tickets;
   /// A batch of deliveries that has not left the router yet.
   struct Unsent {
     std::uint64_t last_number;
@@ -61,7 +80,8 @@ struct Subscription {
   /// The node's numbers for the deliveries that were revoked before the client had them.
   std::map<v1::RevokeReason, RangeSet> revoked;
 
-  std::uint64_t last_tag() const { return base + delivered; }
+  /// Returns the highest number that has left the router for the client.
+  std::uint64_t written() const;
   /// Returns the node's number of the oldest delivery that is not settled, or 0 if there is none.
   std::uint64_t oldest_unsettled() const {
     const bool has_prefix = !settled.empty() && settled.front().first == 1;
@@ -73,8 +93,9 @@ struct Subscription {
   void on_sent(std::uint64_t number) {
     while (!unsent.empty() && unsent.front().last_number <= number) unsent.pop_front();
   }
-  /// Forgets the deliveries, which the node has requeued, and waits for a new Subscribe.
-  void reset();
+  /// Returns true if the node must get a Subscribe once it is up. A cancelled consumer needs one
+  /// only for its deliveries.
+  bool needs_subscribe() const { return state == State::kWaiting || hold == Hold::kLost; }
 };
 
 /// A client's consumer.
@@ -113,6 +134,7 @@ struct Consumer {
 
   std::size_t metadata_bytes = 0;   // of the tag, the arguments and the stream filters
   std::size_t settled_ranges = 0;   // in all subscriptions
+  std::size_t held_bytes = 0;       // the sum of their HeldDeliveries::bytes()
   std::uint64_t counted_bytes = 0;  // see ConsumerTable::recount()
 
   Subscription& first() { return subscriptions.front(); }
@@ -120,18 +142,18 @@ struct Consumer {
   ConsumerId id() const { return first().id; }
   QueueId queue() const { return first().queue; }
   /// Returns the number of deliveries that were sent to the client.
-  std::uint64_t last_tag() const { return tags ? tags->last_tag() : first().last_tag(); }
+  std::uint64_t last_tag() const { return tags ? tags->last_tag() : first().delivered; }
   std::uint64_t unsettled() const {
     if (first().terms.no_ack()) return 0;
-    return tags ? tags->unsettled() : first().delivered - first().settled.count();
+    if (tags) return tags->unsettled();
+    return first().delivered - first().settled.count() - first().postponed_numbers.count();
   }
   /// Returns true if deliveries wait in `shared` for their turn.
   bool has_unwritten() const;
   /// Updates `progressed_at`. Call at least once per second.
   void note_progress(TimePoint now) {
     std::uint64_t oldest = 0;
-    if (unsettled() > 0)
-      oldest = tags ? tags->oldest_held() : first().base + first().oldest_unsettled();
+    if (unsettled() > 0) oldest = tags ? tags->oldest_held() : first().oldest_unsettled();
     if (std::exchange(oldest_held, oldest) != oldest || oldest == 0) progressed_at = now;
   }
   /// Counts an extension of the oldest delivery's timeout as progress, because its job is alive.
@@ -153,8 +175,8 @@ struct Consumer {
 /// converted to the number that the node uses for that delivery.
 struct TranslatedSettle {
   v1::PeerSettle settle;
-  /// True if some tags were delivered before the router last reconnected to the node. They can no
-  /// longer be settled, because the node redelivers those messages.
+  /// True if a failure has taken some of the deliveries. They can no longer be settled, because the
+  /// node redelivers those messages.
   bool stale = false;
   /// The error text if a range is malformed or has tags that were never delivered.
   std::string invalid;

@@ -69,7 +69,8 @@ void ConsumerTable::remove(Consumer& consumer) {
 void ConsumerTable::remove(Subscription& subscription) {
   Consumer& consumer = *subscription.consumer;
   unlist(subscription);
-  subscription.reset();
+  consumer.settled_ranges -= subscription.settled.ranges().size();
+  consumer.held_bytes -= subscription.counted_held_bytes;
   consumer.subscriptions.remove_if([&](const Subscription& one) { return &one == &subscription; });
   recount(consumer);
 }
@@ -101,7 +102,8 @@ void ConsumerTable::recount(Consumer& consumer) {
   constexpr std::uint64_t kSubscriptionBytes = 640;
   const std::uint64_t entries =
       consumer.settled_ranges + (consumer.tags ? consumer.tags->entries() : 0);
-  const std::uint64_t bytes = consumer.metadata_bytes + kMapEntryBytes * entries +
+  const std::uint64_t bytes = consumer.metadata_bytes + consumer.held_bytes +
+                              kMapEntryBytes * entries +
                               kSubscriptionBytes * consumer.subscriptions.size();
   if (bytes == consumer.counted_bytes) return;
   sessions_.at(consumer.session).bytes += bytes - std::exchange(consumer.counted_bytes, bytes);

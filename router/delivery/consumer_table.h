@@ -22,8 +22,8 @@ struct SessionConsumers {
   /// many gaps, the lowest are forgotten.
   RangeSet used_numbers;
   std::uint64_t bytes = 0;  // the sum of Consumer::counted_bytes
-  /// Lets the router recognize late acks from cancelled consumers. When a node disconnects, it
-  /// requeues its deliveries, so their tags become invalid. Maps each consumer number to its
+  /// Lets the router recognize late acks from cancelled consumers. A failure may have
+  /// taken their deliveries, so that the tags are invalid. Maps each consumer number to its
   /// highest invalid tag.
   std::map<std::uint64_t, std::uint64_t> stale_tags;
   CrashCulprit culprit;  // see find_culprit()

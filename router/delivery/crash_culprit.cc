@@ -19,9 +19,7 @@ CrashCulprit search_deliveries(const SessionConsumers& session) {
     held += consumer.unsettled();
     for (const Subscription& one : consumer.subscriptions) {
       // Later deliveries are still in the router.
-      const std::uint64_t last_tag =
-          consumer.tags ? consumer.tags->written_through(one.id) : one.last_tag();
-      const std::uint64_t written = std::max(last_tag, one.base) - one.base;
+      const std::uint64_t written = one.written();
       if (const std::uint64_t oldest = one.oldest_unsettled(); oldest > 0 && oldest <= written)
         delivery = {one.id, oldest, /*was_alone=*/true};
       for (const auto& [first, last] : one.suspects.ranges()) {

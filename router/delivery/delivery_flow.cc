@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "common/catalog/partitions.h"
+#include "common/messages/claim_ticket.h"
 
 namespace segue::router {
 
@@ -24,13 +25,15 @@ bool is_up(const Subscription& subscription) {
 
 // ---- subscribing
 
-void DeliveryFlow::start(Consumer& consumer, const v1::QueueDefinition& queue) {
+void DeliveryFlow::start(Consumer& consumer, const v1::QueueDefinition& queue,
+                         const v1::Claim& claim) {
   if (is_partitioned(queue)) {
-    add_partitions(consumer, queue);
+    add_partitions(consumer, queue, !claim.running().empty());
   } else if (const auto found = shared_.find({consumer.session, consumer.channel});
              found != shared_.end() && found->second.has_limit()) {
     join_channel(consumer);
   }
+  add_claimed(consumer, claim);
   serve(consumer);
   for (Subscription& subscription : consumer.subscriptions) {
     if (subscription.state == Subscription::State::kWaiting && is_up(subscription))
@@ -38,17 +41,62 @@ void DeliveryFlow::start(Consumer& consumer, const v1::QueueDefinition& queue) {
   }
 }
 
+void DeliveryFlow::add_claimed(Consumer& consumer, const v1::Claim& claim) {
+  if (claim.running().empty() && claim.acked().empty()) return;
+  std::map<QueueId, Subscription*> sources;
+  for (Subscription& subscription : consumer.subscriptions)
+    sources[subscription.queue] = &subscription;
+  for (const v1::Tickets& tickets : claim.running()) {
+    // The deliveries of a deleted queue or partition need tags too. No node accepts the ticket 0.
+    const auto source = sources.find(QueueId(tickets.source()));
+    Subscription& subscription = source != sources.end() ? *source->second : consumer.first();
+    for (std::uint32_t i = 0; i < tickets.count(); ++i)
+      subscription.terms.mutable_holder()->add_tickets(source != sources.end() ? tickets.first() + i
+                                                                               : 0);
+    const NumberRange numbers{subscription.delivered + 1, subscription.delivered + tickets.count()};
+    subscription.delivered = numbers.last;
+    subscription.hold = Subscription::Hold::kLost;
+    if (consumer.tags) consumer.tags->add(subscription.id, numbers, /*needs_ack=*/true);
+    consumer.metadata_bytes += sizeof(std::uint64_t) * tickets.count();
+  }
+  for (const v1::Tickets& tickets : claim.acked()) {
+    const auto source = sources.find(QueueId(tickets.source()));
+    if (source == sources.end()) continue;
+    source->second->acked_tickets.push_back(
+        {tickets.first(), tickets.first() + tickets.count() - 1});
+    source->second->hold = Subscription::Hold::kLost;
+  }
+  for (Subscription& subscription : consumer.subscriptions) {
+    if (subscription.delivered == 0) continue;
+    subscription.held.add_claimed(subscription.delivered);
+    on_lost(subscription, {});
+  }
+}
+
 void DeliveryFlow::subscribe(Subscription& subscription) {
-  if (const Session* const session = sessions_.find(subscription.consumer->session))
-    memory_.expect_deliveries(*subscription.route->node, session->identity().vhost);
+  const Consumer* const consumer = subscription.consumer;
   v1::ConsumerCommand command;
   command.set_consumer(subscription.id.value);
-  *command.mutable_subscribe() = subscription.terms;
+  v1::Subscribe& terms = *command.mutable_subscribe() = subscription.terms;
+  terms.set_delivered(subscription.delivered);
+  if (subscription.hold == Subscription::Hold::kLost) {
+    subscription.hold = Subscription::Hold::kReported;
+    *terms.mutable_reclaim() = subscription.held.report(subscription.settled);
+    write_ranges(subscription.acked_tickets, terms.mutable_reclaim()->mutable_acked_tickets());
+  }
+  const bool receives = consumer != nullptr && !consumer->is_cancelled;
+  if (!receives) {
+    terms.set_receiver(consumer == nullptr ? v1::Subscribe::RECEIVER_GETS
+                                           : v1::Subscribe::RECEIVER_CANCELLED);
+  } else if (const Session* const session = sessions_.find(consumer->session)) {
+    memory_.expect_deliveries(*subscription.route->node, session->identity().vhost);
+  }
   routes_.send(*subscription.route, std::move(command),
                catalog_.required_index_for(subscription.queue));
-  subscription.state = Subscription::State::kSubscribed;
+  if (subscription.state == Subscription::State::kWaiting)
+    subscription.state = Subscription::State::kSubscribed;
   // A node gives each new subscription one turn, even a paused one. SetPrefetch takes that back.
-  if (subscription.terms.paused() && subscription.consumer->shared == nullptr)
+  if (receives && subscription.terms.paused() && consumer->shared == nullptr)
     send_limits(subscription);
 }
 
@@ -56,10 +104,11 @@ void DeliveryFlow::map_tags(Consumer& consumer) {
   if (consumer.tags) return;
   const Subscription& only = consumer.first();
   RangeSet unsettled;
-  if (!only.terms.no_ack() && only.delivered > 0) unsettled.add({only.base + 1, only.last_tag()});
-  for (const auto& [first, last] : only.settled.ranges())
-    unsettled.remove({only.base + first, only.base + last});
-  consumer.tags = std::make_unique<TagMap>(only.id, only.last_tag(), unsettled);
+  if (!only.terms.no_ack() && only.delivered > 0) unsettled.add({1, only.delivered});
+  for (const RangeSet* settled : {&only.settled, &only.postponed_numbers}) {
+    for (const auto& [first, last] : settled->ranges()) unsettled.remove({first, last});
+  }
+  consumer.tags = std::make_unique<TagMap>(only.id, only.delivered, unsettled);
 }
 
 void DeliveryFlow::join_channel(Consumer& consumer) {
@@ -81,12 +130,14 @@ void DeliveryFlow::join_channel(Consumer& consumer) {
                               is_up(first) && awaits_turn);
 }
 
-void DeliveryFlow::add_partitions(Consumer& consumer, const v1::QueueDefinition& queue) {
+void DeliveryFlow::add_partitions(Consumer& consumer, const v1::QueueDefinition& queue,
+                                  bool has_claimed) {
   v1::Subscribe& original = consumer.first().terms;
   const std::uint32_t count = partition_count(queue);
   if (consumer.subscriptions.size() == 1)
     original.set_prefetch_bytes((original.prefetch_bytes() + count - 1) / count);
   v1::Subscribe terms = original;
+  if (terms.has_holder()) terms.mutable_holder()->clear_tickets();
   terms.set_follows_resize(terms.subscribed_ms() > 0);
   // Each partition has its own shard, and learns that shard's id with its first answer.
   if (terms.has_transient_id()) terms.set_transient_id(0);
@@ -95,7 +146,7 @@ void DeliveryFlow::add_partitions(Consumer& consumer, const v1::QueueDefinition&
   const bool is_new = consumer.consume_request && !consumer.tags;
   map_tags(consumer);
   join_channel(consumer);
-  if (is_new && consumer.shared != nullptr && !consumer.takes_bursts)
+  if (is_new && consumer.shared != nullptr && !consumer.takes_bursts && !has_claimed)
     consumer.shared->start_in_order(consumer.id());
   const int size = queue.partitions_size();
   const int start = next_partitions_[QueueId(queue.id())];
@@ -121,19 +172,21 @@ void DeliveryFlow::pass_first_turn(Consumer& consumer, QueueId first) {
   next_partitions_[consumer.queue()] = static_cast<int>(partitions.end() - found);
 }
 
-void DeliveryFlow::on_lost(Subscription& subscription) {
+void DeliveryFlow::on_lost(Subscription& subscription, const RangeSet& numbers) {
   Consumer& consumer = *subscription.consumer;
-  subscription.reset();
+  if (consumer.tags) consumer.tags->on_lost(subscription.id, numbers);
+  count_held(subscription);
   consumers_.recount(consumer);
-  if (consumer.tags) consumer.tags->on_lost(subscription.id);
   if (consumer.shared == nullptr) return;
-  consumer.shared->on_lost(subscription.id);
+  consumer.shared->on_lost(subscription.id, consumer.tags->unsettled(subscription.id));
   review_soon({consumer.session, consumer.channel});
 }
 
 void DeliveryFlow::forget(const Subscription& subscription) {
   const Consumer& consumer = *subscription.consumer;
-  if (consumer.tags) consumer.tags->on_lost(subscription.id);
+  RangeSet all;
+  if (consumer.unsettled() > 0 && subscription.delivered > 0) all.add({1, subscription.delivered});
+  if (consumer.tags) consumer.tags->on_lost(subscription.id, all);
   if (consumer.shared == nullptr) return;
   consumer.shared->remove_source(subscription.id);
   review_soon({consumer.session, consumer.channel});
@@ -242,20 +295,35 @@ void DeliveryFlow::deliver(Subscription& subscription, v1::NodeDelivery& deliver
   subscription.expects_trial = delivery.needs_trial() && delivery.has_backlog();
   if (delivery.needs_trial()) begin_trials(consumer);
   subscription.delivered += delivery.count();
+  subscription.held.add(delivery, subscription.settled, time_.now);
+  count_held(subscription);
   const std::uint64_t bytes = memory.bytes();
   // A node sends a large message alone, so that its receivers can share the body.
   if (delivery.count() == 1 && bodies.size() >= kMinSharedBytes && bytes >= bodies.size())
     bodies = memory_.bodies().add(bodies, subscription.id.value, memory.split(bodies.size()));
   if (bytes > 0) subscription.unsent.push_back({subscription.delivered, bytes, std::move(memory)});
-  const std::uint64_t first_tag = subscription.base + delivery.first_number();
-  SharedPrefetch::Batch batch{subscription.id,   first_tag,
-                              delivery.count(),  std::move(*delivery.mutable_batch()),
-                              std::move(bodies), std::move(*delivery.mutable_keys())};
+  const std::uint64_t first_tag = delivery.first_number();
+  SharedPrefetch::Batch batch{subscription.id, first_tag, delivery.count(),
+                              std::move(*delivery.mutable_batch()), std::move(bodies)};
   if (!consumer.tags) return write(subscription, first_tag, batch);
   if (consumer.shared == nullptr) return write(batch);
   consumer.shared->on_delivery(std::move(batch), delivery.has_backlog());
   review_trials(consumer);
   serve(consumer);
+}
+
+void DeliveryFlow::trim_idle(Subscription& subscription) {
+  if (subscription.hold == Subscription::Hold::kConfirmed &&
+      subscription.held.trim_idle(subscription.settled, time_.now))
+    count_held(subscription);
+}
+
+void DeliveryFlow::count_held(Subscription& subscription) {
+  const std::size_t bytes = subscription.held.bytes();
+  if (bytes == subscription.counted_held_bytes) return;
+  subscription.consumer->held_bytes +=
+      bytes - std::exchange(subscription.counted_held_bytes, bytes);
+  consumers_.recount(*subscription.consumer);
 }
 
 void DeliveryFlow::release_forwarded(Subscription& subscription) {
@@ -284,12 +352,13 @@ void DeliveryFlow::write(SharedPrefetch::Batch& batch) {
 void DeliveryFlow::write(Subscription& subscription, std::uint64_t first_tag,
                          SharedPrefetch::Batch& batch) {
   const Consumer& consumer = *subscription.consumer;
-  keys_.on_delivered(consumer.session, consumer.number, first_tag, batch.keys,
-                     {subscription.id, subscription.queue, subscription.route,
-                      subscription.terms.ack_timeout_ms()});
   v1::RawDeliver& deliver = *deliver_frame_.mutable_deliver();
   deliver.set_consumer(consumer.number);
   deliver.set_first_tag(first_tag);
+  const bool has_tickets = subscription.terms.has_holder();
+  deliver.set_source(has_tickets ? subscription.queue.value : 0);
+  deliver.set_first_ticket(
+      has_tickets ? ticket_base(subscription.terms.holder().attempt()) + batch.first_tag : 0);
   deliver.set_batch(std::move(batch.messages));
   if (Session* session = sessions_.find(consumer.session))
     session->deliver(deliver_frame_, batch.bodies, batch.count);
@@ -298,8 +367,8 @@ void DeliveryFlow::write(Subscription& subscription, std::uint64_t first_tag,
 
 void DeliveryFlow::release(const SharedPrefetch::Batch& batch) {
   Subscription& subscription = *consumers_.find(batch.source);
-  const std::uint64_t first = batch.first_tag - subscription.base;
-  const NumberRange numbers{first, first + batch.count - 1};
+  const NumberRange numbers{batch.first_tag, batch.first_tag + batch.count - 1};
+  subscription.held.forget(numbers);
   subscription.expects_trial |= subscription.suspects.remove(numbers) > 0;
   subscription.add_settled(numbers);
   v1::PeerSettle settle;

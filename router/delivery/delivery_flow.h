@@ -13,7 +13,6 @@
 #include "router/delivery/consumer_table.h"
 #include "router/delivery/revocations.h"
 #include "router/delivery/shared_prefetch.h"
-#include "router/delivery/unsettled_keys.h"
 #include "router/flow/delivery_memory.h"
 #include "router/nodes/node_requests.h"
 #include "router/session/session_table.h"
@@ -30,22 +29,23 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   /// `next_id` is the counter from which all subscriptions take their ids. The references must
   /// outlive this object.
   DeliveryFlow(ConsumerTable& consumers, const CatalogView& catalog, ShardRoutes& routes,
-               SessionTable& sessions, NodeRequests& requests, UnsettledKeys& keys,
-               Revocations& revocations, DeliveryMemory& memory, const LoopTime& time,
-               std::uint64_t& next_id)
+               SessionTable& sessions, NodeRequests& requests, Revocations& revocations,
+               DeliveryMemory& memory, const LoopTime& time, std::uint64_t& next_id)
       : consumers_(consumers),
         catalog_(catalog),
         routes_(routes),
         sessions_(sessions),
         requests_(requests),
-        keys_(keys),
         revocations_(revocations),
         memory_(memory),
         time_(time),
         next_id_(next_id) {}
 
-  /// Subscribes a consumer of `queue` wherever it is not subscribed yet, and the node is up.
-  void start(Consumer& consumer, const v1::QueueDefinition& queue);
+  /// Subscribes a consumer of `queue` wherever it is not subscribed yet, and the node is up. A new
+  /// consumer starts with the deliveries that `claim` names.
+  void start(Consumer& consumer, const v1::QueueDefinition& queue,
+             const v1::Claim& claim = v1::Claim::default_instance());
+  /// Sends Subscribe, with the deliveries that the client has from before a failure.
   void subscribe(Subscription& subscription);
   /// Sets the consumer's own limits, where 0 means none. Bytes are divided among the partitions.
   void set_limits(Consumer& consumer, std::uint32_t count, std::uint64_t bytes, bool paused);
@@ -60,13 +60,16 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   /// Releases the memory of deliveries that have left the router, if their client defers its
   /// receipts. A native client does so to stop one consumer, which must not stop its others.
   void release_forwarded(Subscription& subscription);
+  /// Frees the records of an idle subscription's old acknowledgements.
+  void trim_idle(Subscription& subscription);
   /// Passes on the room of settled deliveries. Call before the settle is sent to the nodes.
   void on_settled(Consumer& consumer, const TagMap::Settled& settled);
   /// Lets the consumer hold several deliveries again if its suspects have had their trials, or if
   /// those take too long. Call at least once per second.
   void review_trials(Consumer& consumer);
-  /// Resets a subscription whose node has requeued its deliveries.
-  void on_lost(Subscription& subscription);
+  /// Frees the room of the deliveries `numbers`, which a failure has taken, and drops those that
+  /// are still in the router.
+  void on_lost(Subscription& subscription, const RangeSet& numbers);
   /// Call before the subscription is removed.
   void forget(const Subscription& subscription);
   void end_session(SessionId session);
@@ -94,11 +97,14 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   void join_channel(Consumer& consumer);
   /// Makes the consumer hold one delivery at a time, so that a crash has only one possible culprit.
   void begin_trials(Consumer& consumer);
-  void add_partitions(Consumer& consumer, const v1::QueueDefinition& queue);
+  void add_partitions(Consumer& consumer, const v1::QueueDefinition& queue, bool has_claimed);
+  /// Numbers the claimed deliveries as if they had just been delivered.
+  void add_claimed(Consumer& consumer, const v1::Claim& claim);
   /// Makes the queue's next consumer start with the partition after `first`.
   void pass_first_turn(Consumer& consumer, QueueId first);
   /// Sends the messages to the client, with its tags starting at `first_tag`.
   void write(Subscription& subscription, std::uint64_t first_tag, SharedPrefetch::Batch& batch);
+  void count_held(Subscription& subscription);
   void send_limits(const Subscription& subscription);
   void serve(const Consumer& consumer);
   void review_soon(const Channel& channel);
@@ -108,7 +114,6 @@ class DeliveryFlow final : private SharedPrefetch::Output {
   ShardRoutes& routes_;
   SessionTable& sessions_;
   NodeRequests& requests_;
-  UnsettledKeys& keys_;
   Revocations& revocations_;
   DeliveryMemory& memory_;
   const LoopTime& time_;

@@ -50,7 +50,7 @@ std::size_t metadata_bytes_of(const Consumer& consumer, const v1::Subscribe& ter
 /// Returns how many of the consumer's deliveries are unsent, or have been returned to the nodes.
 std::uint64_t unwritten_count(const Consumer& consumer) {
   std::uint64_t received = 0;
-  for (const Subscription& one : consumer.subscriptions) received += one.last_tag();
+  for (const Subscription& one : consumer.subscriptions) received += one.delivered;
   return received - consumer.last_tag();
 }
 
@@ -69,12 +69,13 @@ void keep_for_listings(const v1::Consume& consume, Consumer& consumer) {
 }  // namespace
 
 DeliveryPath::DeliveryPath(const LimitsConfig& limits, std::uint64_t max_partition_subscriptions,
-                           Duration subscribe_timeout, CatalogView& catalog, ShardRoutes& routes,
-                           SessionTable& sessions, NodeRequests& requests, DeliveryMemory& memory,
-                           const LoopTime& time, Logger& log)
+                           const TimeoutsConfig& timeouts, CatalogView& catalog,
+                           ShardRoutes& routes, SessionTable& sessions, NodeRequests& requests,
+                           DeliveryMemory& memory, const LoopTime& time, Logger& log)
     : limits_(limits),
       max_partition_subscriptions_(max_partition_subscriptions),
-      subscribe_timeout_(subscribe_timeout),
+      subscribe_timeout_(timeouts.request),
+      claim_grace_(timeouts.claim_grace),
       catalog_(catalog),
       routes_(routes),
       sessions_(sessions),
@@ -82,12 +83,16 @@ DeliveryPath::DeliveryPath(const LimitsConfig& limits, std::uint64_t max_partiti
       time_(time),
       log_(log),
       confirms_(sessions),
-      keys_(catalog, routes),
-      gets_(catalog, routes, sessions, requests, keys_, next_id_),
-      revocations_(consumers_, gets_, sessions),
-      flow_(consumers_, catalog, routes, sessions, requests, keys_, revocations_, memory, time,
-            next_id_),
-      settles_(consumers_, flow_, gets_, confirms_, routes, time) {}
+      gets_(catalog, routes, sessions, requests, time, next_id_),
+      revocations_(gets_, sessions),
+      flow_(consumers_, catalog, routes, sessions, requests, revocations_, memory, time, next_id_),
+      settles_(consumers_, flow_, gets_, confirms_, routes, timeouts.request, time),
+      reclaims_(flow_, settles_, revocations_, routes, time) {}
+
+Subscription* DeliveryPath::find_any(ConsumerId id) const {
+  const auto found = gets_.subscriptions().find(id);
+  return found != gets_.subscriptions().end() ? found->second : consumers_.find(id);
+}
 
 Consumer* DeliveryPath::find_active(const Session& session, std::uint64_t number) {
   Consumer* const consumer = consumers_.find(session.id(), number);
@@ -145,9 +150,10 @@ std::vector<const Consumer*> DeliveryPath::consumers(std::optional<QueueId> queu
 }
 
 std::uint64_t DeliveryPath::memory_bytes(const Session& session) const {
-  std::uint64_t entries = 3 * confirms_.pending_count(session.id()) + keys_.count(session.id());
+  std::uint64_t entries = 3 * confirms_.pending_count(session.id());
+  constexpr std::uint64_t kEntriesPerSubscription = 8;
   if (const GetDeliveries* gets = gets_.find(session.id()))
-    entries += gets->unsettled() + gets->subscriptions().size();
+    entries += 2 * gets->unsettled() + kEntriesPerSubscription * gets->subscriptions().size();
   return consumers_.memory_bytes(session.id()) + ConsumerTable::kMapEntryBytes * entries;
 }
 
@@ -177,6 +183,7 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   if (status)
     status =
         read_consumer_arguments(consume, queue, session.dialect(), time_.wall_ms, subscription);
+  if (status && consume.has_claim()) status = check_claim(consume.claim());
   if (status && is_partitioned(queue)) status = check_room(queue);
   if (!status) return context.fail(status, queue.name());
   const ShardRoute& route = routes_.of(queue);
@@ -207,6 +214,15 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   subscription.set_session(session.id().value);
   subscription.set_counts_headers(session.dialect().repeats_headers);
   subscription.set_pauses_on_timeout(session.dialect().reports_timeouts);
+  const bool accepts_claim = consume.has_claim() && claim_grace_.count() > 0 && !consume.no_ack() &&
+                             !consume.displace() && !subscription.has_stream() &&
+                             !queue.exclusive();
+  if (accepts_claim) {
+    v1::Holder& holder = *subscription.mutable_holder();
+    holder.set_id(session.user() + '\0' + consume.claim().secret());
+    holder.set_attempt(consume.claim().attempt());
+    holder.set_grace_ms(static_cast<std::uint32_t>(claim_grace_.count()));
+  }
   Consumer& consumer = consumers_.add(session.id(), consume.consumer());
   keep_for_listings(consume, consumer);
   consumer.channel = consume.channel();
@@ -219,7 +235,7 @@ void DeliveryPath::consume(const RequestContext& context, Session& session,
   consumers_.add_subscription(consumer, ConsumerId(next_id_++), QueueId(queue.id()), route,
                               std::move(subscription));
   consumer.first().deadline = time_.now + subscribe_timeout_;
-  flow_.start(consumer, queue);
+  flow_.start(consumer, queue, accepts_claim ? consume.claim() : v1::Claim::default_instance());
 }
 
 // A partition's first consumer is always allowed, so that messages keep moving. The weight makes a
@@ -267,6 +283,7 @@ void DeliveryPath::cancel(const RequestContext& context, Session& session,
   for (Subscription& subscription : consumer->subscriptions) {
     subscription.deadline = TimePoint::max();
     if (subscription.state != Subscription::State::kSubscribed) {
+      if (subscription.hold == Subscription::Hold::kConfirmed) reclaims_.give_up(subscription);
       subscription.state = Subscription::State::kCancelled;
       continue;
     }
@@ -315,13 +332,20 @@ void DeliveryPath::finish_cancel(Consumer& consumer) {
 }
 
 void DeliveryPath::remove_if_done(Consumer& consumer) {
-  if (!consumer.is_cancelled || consumer.cancel_request || consumer.unsettled() > 0) return;
-  const bool has_lost = std::ranges::any_of(consumer.subscriptions,
-                                            [](const Subscription& one) { return one.base > 0; });
+  if (!consumer.is_cancelled || consumer.cancel_request || consumer.unsettled() > 0 ||
+      std::ranges::any_of(consumer.subscriptions,
+                          [](const Subscription& one) { return !one.postponed.empty(); }))
+    return;
+  const bool has_lost = std::ranges::any_of(
+      consumer.subscriptions, [](const Subscription& one) { return one.lost_through > 0; });
   if (has_lost && !consumer.first().terms.no_ack()) {
     auto& stale_tags = consumers_.of(consumer.session).stale_tags;
-    stale_tags[consumer.number] = consumer.tags ? consumer.last_tag() : consumer.first().base;
+    stale_tags[consumer.number] =
+        consumer.tags ? consumer.last_tag() : consumer.first().lost_through;
     if (stale_tags.size() > limits_.max_consumers_per_session) stale_tags.erase(stale_tags.begin());
+  }
+  for (const Subscription& subscription : consumer.subscriptions) {
+    if (subscription.needs_subscribe()) reclaims_.give_up(subscription);
   }
   remove(consumer);
 }
@@ -340,7 +364,7 @@ void DeliveryPath::on_ended(ConsumerId id, const v1::Error& reason) {
   if (resize != resizes_.end() && subscription->terms.follows_resize() && is_out_of_memory(reason))
     resize->second.refusal = reason;
   if (id == consumer.id() || !is_not_found(reason)) {
-    if (consumer.subscriptions.size() > 1) unsubscribe_all(consumer);
+    if (consumer.subscriptions.size() > 1) unsubscribe_all(consumer, {});
     return end(consumer, reason);
   }
   // A partition was deleted, but the others continue. Its node has reported it as durably empty, so
@@ -357,13 +381,13 @@ void DeliveryPath::end(Consumer& consumer, const v1::Error& reason) {
   const auto consume_request = std::move(consumer.consume_request);
   const auto cancel_request = std::move(consumer.cancel_request);
   const SessionId session_id = consumer.session;
-  keys_.end_consumer(session_id, consumer.number);
   const bool was_active = !consumer.is_cancelled;
   v1::RouterFrame frame;
   frame.mutable_consumer_cancelled()->set_consumer(consumer.number);
   *frame.mutable_consumer_cancelled()->mutable_reason() = reason;
   for (const Subscription& subscription : consumer.subscriptions) {
     confirms_.on_consumer_gone(subscription.id, &reason);
+    if (consume_request) continue;  // the client does not know the tags of its claim yet
     revocations_.revoke_all(subscription, is_not_found(reason) ? v1::REVOKE_REASON_QUEUE_DELETED
                                                                : v1::REVOKE_REASON_REQUEUED);
   }
@@ -430,37 +454,35 @@ void DeliveryPath::unsubscribe(const ShardRoute& route, ConsumerId id, v1::Unsub
   routes_.send(route, std::move(command));
 }
 
-void DeliveryPath::unsubscribe_all(const Consumer& consumer, bool interrupted, bool in_order,
-                                   std::optional<CrashCulprit> crash) {
+void DeliveryPath::unsubscribe_all(const Consumer& consumer, const Ending& ending) {
   for (const Subscription& subscription : consumer.subscriptions) {
-    if (subscription.state == Subscription::State::kWaiting) continue;
-    const auto number_of = [&](std::uint64_t tag) {
-      return std::max(tag, subscription.base) - subscription.base;
-    };
+    if (subscription.needs_subscribe()) {
+      if (!ending.awaits_claim) reclaims_.give_up(subscription);
+      continue;
+    }
     v1::Unsubscribe terms;
-    terms.set_interrupted(interrupted);
-    if (crash) *terms.mutable_crash() = crash->for_node_of(subscription.id);
-    if (consumer.tags)
-      terms.set_unsent_after(number_of(consumer.tags->written_through(subscription.id)));
-    if (in_order) {
-      terms.set_counted_through(consumer.tags
-                                    ? number_of(consumer.tags->oldest_tag(subscription.id))
-                                    : subscription.oldest_unsettled());
+    terms.set_interrupted(ending.interrupted);
+    terms.set_awaits_claim(ending.awaits_claim && subscription.terms.has_holder());
+    if (ending.crash) *terms.mutable_crash() = ending.crash->for_node_of(subscription.id);
+    if (consumer.tags) terms.set_unsent_after(subscription.written());
+    if (ending.in_order) {
+      terms.set_counted_through(consumer.tags ? consumer.tags->oldest_tag(subscription.id)
+                                              : subscription.oldest_unsettled());
     }
     unsubscribe(*subscription.route, subscription.id, std::move(terms));
   }
 }
 
-void DeliveryPath::end_session(Session& session) {
+void DeliveryPath::end_session(Session& session, bool awaits_claims) {
   confirms_.end_session(session.id());
-  keys_.end_session(session.id());
   std::optional<CrashCulprit> crash;
   // An uncaught exception often closes the connection in order.
   if (!session.interrupted())
     crash = find_culprit(consumers_.of(session.id()), gets_.has_unsettled(session.id()), time_.now);
   for (auto& left = consumers_.of(session.id()).by_number; !left.empty();) {
     Consumer& consumer = left.begin()->second;
-    unsubscribe_all(consumer, session.interrupted(), session.closed_in_order(), crash);
+    unsubscribe_all(consumer,
+                    {session.interrupted(), session.closed_in_order(), awaits_claims, crash});
     remove(consumer);
   }
   consumers_.end_session(session.id());
@@ -519,7 +541,7 @@ void DeliveryPath::recheck_access(const Reader& reader, RoutingBudget& budget) {
   // The protocol has no frame that withdraws a message fetched with Get.
   if (!reader.consumer) return session->close(allowed);
   if (const Subscription* subscription = consumers_.find(*reader.consumer)) {
-    unsubscribe_all(*subscription->consumer);
+    unsubscribe_all(*subscription->consumer, {});
     end(*subscription->consumer, make_error(allowed, catalog_.queue_name(reader.queue)));
   }
 }
@@ -559,7 +581,7 @@ bool DeliveryPath::resize_next(const v1::QueueDefinition& queue, Resize& resize)
   if (const Status room = has_partition_set || resize.refusal ? Status() : check_room(queue); !room)
     resize.refusal = make_error(room, queue.name());
   if (resize.refusal && !has_partition_set) {
-    unsubscribe_all(consumer);
+    unsubscribe_all(consumer, {});
     end(consumer, *resize.refusal);
   } else {
     flow_.start(consumer, queue);
@@ -588,6 +610,7 @@ void DeliveryPath::on_catalog_replaced() {
 
 void DeliveryPath::on_tick() {
   gets_.on_tick();
+  confirms_.on_tick(time_.now);
   std::erase_if(memory_waits_, [this](const auto& wait) { return wait.second <= time_.now; });
   if (time_.now < next_scan_) return;
   // Visiting thousands of subscriptions on every tick would keep an idle router busy.
@@ -599,6 +622,7 @@ void DeliveryPath::on_tick() {
     Consumer& consumer = *subscription->consumer;
     consumer.note_progress(time_.now);
     if (consumer.trials_end_at) flow_.review_trials(consumer);
+    if (subscription->held.bytes() > 0) flow_.trim_idle(*subscription);
     if (!subscription->unsent.empty()) flow_.release_forwarded(*subscription);
     if (subscription->deadline > time_.now) continue;
     if (subscription->state == Subscription::State::kCancelling) cancelling.push_back(id);
@@ -608,7 +632,8 @@ void DeliveryPath::on_tick() {
   for (const ConsumerId id : cancelling) cancelled(id);
   for (const ConsumerId id : expired) {
     Consumer& consumer = *consumers_.find(id)->consumer;
-    unsubscribe_all(consumer);
+    // A client with running jobs repeats its claim after this error.
+    unsubscribe_all(consumer, {.awaits_claim = consumer.last_tag() > 0});
     const ShardRoute& route = *consumer.first().route;
     end(consumer,
         make_error(Code::kShardUnavailable, catalog_.queue_name(consumer.queue()),
@@ -665,6 +690,7 @@ void DeliveryPath::subscribed(Consumer& consumer) {
   v1::Reply reply;
   reply.mutable_consume_ok()->set_consumer(consumer.number);
   reply.mutable_consume_ok()->set_queue(catalog_.queue_name(consumer.queue()));
+  reply.mutable_consume_ok()->set_claim_grace_ms(terms.holder().grace_ms());
   reply.mutable_consume_ok()->set_prefetch_is_unlimited(consumer.takes_bursts);
   if (terms.stream().resumes()) reply.mutable_consume_ok()->set_offset(terms.stream().offset());
   std::exchange(consumer.consume_request, nullptr)->reply(std::move(reply));
@@ -689,15 +715,22 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
       on_timed_out(ConsumerId(event.consumer()), event.timed_out());
       continue;
     }
-    if (event.has_revoked()) {
-      revocations_.on_revoked(node, ConsumerId(event.consumer()), event.revoked());
-      continue;
-    }
-    Subscription* const subscription = consumers_.find(ConsumerId(event.consumer()));
+    Subscription* const subscription = find_any(ConsumerId(event.consumer()));
     if (subscription == nullptr) continue;
+    if (subscription->route->node == &node) {
+      if (event.has_revoked()) revocations_.on_revoked(*subscription, event.revoked());
+      if (event.has_generation())
+        subscription->held.move_to(event.generation(), subscription->settled);
+      // A node refuses the subscription of gets if their queue is gone.
+      if (event.has_reclaimed() || (event.has_cancelled() && subscription->consumer == nullptr)) {
+        on_reclaimed(*subscription, event.reclaimed());
+        continue;
+      }
+    }
+    if (subscription->consumer == nullptr) continue;
     // During a move, either node may report a displacement, and neither repeats it.
     if (event.cancelled().cause().reason() == v1::ErrorCause::CONSUMER_DISPLACED) {
-      unsubscribe_all(*subscription->consumer, /*interrupted=*/true);
+      unsubscribe_all(*subscription->consumer, {.interrupted = true, .awaits_claim = true});
       end(*subscription->consumer, event.cancelled());
       continue;
     }
@@ -752,18 +785,18 @@ void DeliveryPath::on_credit_waits(const v1::CreditWaits& waits) {
 void DeliveryPath::on_timed_out(ConsumerId id, const v1::TimedOut& event) {
   v1::RouterFrame frame;
   v1::ConsumerCancelled& notice = *frame.mutable_consumer_cancelled();
-  Session* session = nullptr;
-  if (const Subscription* subscription = consumers_.find(id)) {
-    const Consumer& consumer = *subscription->consumer;
-    session = sessions_.find(consumer.session);
-    notice.set_consumer(consumer.number);
-    const std::uint64_t tag = subscription->base + event.number();
-    notice.set_timed_out_tag(consumer.tags ? consumer.tags->tag_of(id, tag) : tag);
-  } else if (const auto owner = gets_.owner_of(id)) {
-    session = sessions_.find(owner->session);
-    const RangeSet tags = gets_.find(owner->session)->tags_of([&](const auto& delivery) {
-      return delivery.queue == owner->queue && delivery.number == event.number();
-    });
+  const Subscription* const subscription = find_any(id);
+  if (subscription == nullptr) return;
+  Session* const session = sessions_.find(SessionId(subscription->terms.session()));
+  if (const Consumer* const consumer = subscription->consumer) {
+    notice.set_consumer(consumer->number);
+    notice.set_timed_out_tag(consumer->tags ? consumer->tags->tag_of(id, event.number())
+                                            : event.number());
+  } else {
+    RangeSet number;
+    number.add({event.number(), event.number()});
+    const RangeSet tags =
+        gets_.find(SessionId(subscription->terms.session()))->tags_of(subscription->queue, number);
     if (!tags.empty()) notice.set_timed_out_tag(tags.front().first);
   }
   if (session == nullptr || !session->dialect().reports_timeouts || notice.timed_out_tag() == 0)
@@ -782,15 +815,16 @@ void DeliveryPath::on_node_up(Node& node) {
 }
 
 void DeliveryPath::resubscribe(const Node& node) {
-  std::vector<ConsumerId> waiting;
-  for (const auto& [id, subscription] : consumers_.subscriptions()) {
-    if (subscription->route->node == &node && subscription->state == Subscription::State::kWaiting)
-      waiting.push_back(id);
+  reclaims_.send_given_up(node);
+  std::map<ConsumerId, Subscription*> waiting;
+  for (const auto* all : {&consumers_.subscriptions(), &gets_.subscriptions()}) {
+    for (const auto& [id, subscription] : *all) {
+      if (subscription->route->node == &node && subscription->needs_subscribe())
+        waiting.emplace(id, subscription);
+    }
   }
   // Resubscribe in creation order, so that the node sees the consumers in their original order.
-  std::sort(waiting.begin(), waiting.end());
-  for (const ConsumerId id : waiting) flow_.subscribe(*consumers_.find(id));
-  keys_.restore(node);
+  for (const auto& [id, subscription] : waiting) flow_.subscribe(*subscription);
   if (waiting.empty()) return;
   log_.info("consumers_resumed", {{"node", node.id}, {"consumers", waiting.size()}});
 }
@@ -806,30 +840,32 @@ void DeliveryPath::on_consumers_lost(const ShardRoute& route) {
 
 void DeliveryPath::end_subscriptions(const RouteFilter& lost) {
   confirms_.on_lost(lost);
-  keys_.on_lost(lost);
   std::set<ConsumerId> ending;
-  for (const auto& [id, subscription] : consumers_.subscriptions()) {
-    if (!lost(*subscription->route)) continue;
-    revocations_.revoke_all(*subscription, v1::REVOKE_REASON_REQUEUED);
-    flow_.on_lost(*subscription);
-    if (!subscription->consumer->is_cancelled) continue;
-    subscription->state = Subscription::State::kCancelled;
-    ending.insert(subscription->consumer->id());
+  for (const auto* all : {&consumers_.subscriptions(), &gets_.subscriptions()}) {
+    for (const auto& [id, subscription] : *all) {
+      if (!lost(*subscription->route)) continue;
+      reclaims_.on_lost(*subscription);
+      if (subscription->state == Subscription::State::kCancelled)
+        ending.insert(subscription->consumer->id());
+    }
   }
-  // Cancelled consumers were kept only so that clients could ack their outstanding deliveries. That
-  // is no longer possible, because the node requeues those messages on a disconnect.
   for (const ConsumerId id : ending) {
     if (const Subscription* first = consumers_.find(id)) finish_cancel(*first->consumer);
   }
-  revocations_.on_gets_lost(lost);
-  gets_.on_lost(lost);
+}
+
+void DeliveryPath::on_reclaimed(Subscription& subscription, const v1::Reclaimed& answer) {
+  if (subscription.hold != Subscription::Hold::kReported) return;
+  // A client cannot interpret the tags of its claim before ConsumeOk.
+  if (subscription.consumer != nullptr) subscribed(*subscription.consumer);
+  reclaims_.on_reclaimed(subscription, answer);
+  if (subscription.consumer != nullptr) remove_if_done(*subscription.consumer);
 }
 
 // ---- settles
 
 void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
   session.note_consumed();
-  keys_.on_settle(session.id(), settle);
   if (Consumer* consumer = settles_.on_settle(session, settle)) remove_if_done(*consumer);
 }
 

@@ -16,10 +16,10 @@
 #include "router/delivery/delivery_flow.h"
 #include "router/delivery/get_path.h"
 #include "router/delivery/oversized_headers.h"
+#include "router/delivery/reclaims.h"
 #include "router/delivery/revocations.h"
 #include "router/delivery/settle_confirms.h"
 #include "router/delivery/settle_path.h"
-#include "router/delivery/unsettled_keys.h"
 #include "router/nodes/node_requests.h"
 #include "router/session/session_table.h"
 
@@ -30,7 +30,7 @@ namespace segue::router {
 class DeliveryPath {
  public:
   DeliveryPath(const LimitsConfig& limits, std::uint64_t max_partition_subscriptions,
-               Duration subscribe_timeout, CatalogView& catalog, ShardRoutes& routes,
+               const TimeoutsConfig& timeouts, CatalogView& catalog, ShardRoutes& routes,
                SessionTable& sessions, NodeRequests& requests, DeliveryMemory& memory,
                const LoopTime& time, Logger& log);
 
@@ -61,7 +61,9 @@ class DeliveryPath {
   /// next_timer().
   void run_timers();
   TimePoint next_timer() const { return std::min(flow_.next_timer(), settles_.next_timer()); }
-  void end_session(Session& session);
+  /// If the session `awaits_claims`, the deliveries of the consumers that have announced claims do
+  /// not return to their queues yet.
+  void end_session(Session& session, bool awaits_claims);
 
   // ---- permission changes
 
@@ -84,7 +86,7 @@ class DeliveryPath {
   void on_consumer_events(Node& node, const v1::ConsumerEvents& events);
   void on_node_up(Node& node);
   void on_node_down(Node& node);
-  /// Resubscribes the consumers of one shard, which has requeued their deliveries.
+  /// Resubscribes the consumers of one shard, which no longer has them.
   void on_consumers_lost(const ShardRoute& route);
 
   /// Subscribes the queue's oldest consumer to its new partitions, and schedules the others.
@@ -118,7 +120,7 @@ class DeliveryPath {
   std::size_t retained_count() const {
     return consumers_.subscriptions().size() + consumers_.sessions().size() +
            flow_.retained_count() + gets_.retained_count() + confirms_.pending() +
-           keys_.retained_count();
+           reclaims_.retained_count();
   }
 
  private:
@@ -147,21 +149,29 @@ class DeliveryPath {
   bool resize_next(const v1::QueueDefinition& queue, Resize& resize);
   void resubscribe(const Node& node);
   void end_subscriptions(const RouteFilter& lost);
+  /// Returns the subscription of a consumer or of a session's gets, or null.
+  Subscription* find_any(ConsumerId id) const;
+  void on_reclaimed(Subscription& subscription, const v1::Reclaimed& answer);
   /// Tells a session whose dialect reports timeouts. AMQP then closes the delivery's channel.
   void on_timed_out(ConsumerId id, const v1::TimedOut& event);
   void on_credit_waits(const v1::CreditWaits& waits);
 
   /// Ends a subscription, and requeues its deliveries whatever `terms.requeue` says.
   void unsubscribe(const ShardRoute& route, ConsumerId id, v1::Unsubscribe terms);
-  /// See Session for `interrupted` and `in_order`. `crash` is set if the client may have crashed.
-  void unsubscribe_all(const Consumer& consumer, bool interrupted = false, bool in_order = false,
-                       std::optional<CrashCulprit> crash = {});
+  /// Why a consumer ends. See Session for `interrupted` and `in_order`.
+  struct Ending {
+    bool interrupted = false;
+    bool in_order = false;
+    bool awaits_claim = false;
+    std::optional<CrashCulprit> crash{};  // set if the client may have crashed
+  };
+  void unsubscribe_all(const Consumer& consumer, const Ending& ending);
   void on_unsubscribed(ConsumerId id, const v1::QueueReply& status);
   void cancelled(ConsumerId id);
   /// Answers the Cancel request once no subscription of the consumer is still being cancelled.
   void finish_cancel(Consumer& consumer);
   /// Removes a cancelled consumer without unsettled deliveries, but remembers any delivery tags
-  /// that a node disconnect invalidated. A late ack of such a tag then gets SHARD_UNAVAILABLE
+  /// that a failure has invalidated. A late ack of such a tag then gets SHARD_UNAVAILABLE
   /// instead of PRECONDITION_FAILED.
   void remove_if_done(Consumer& consumer);
   void remove(Consumer& consumer);
@@ -180,6 +190,7 @@ class DeliveryPath {
   LimitsConfig limits_;
   const std::uint64_t max_partition_subscriptions_;
   const Duration subscribe_timeout_;
+  const std::chrono::milliseconds claim_grace_;
   CatalogView& catalog_;
   ShardRoutes& routes_;
   SessionTable& sessions_;
@@ -188,12 +199,12 @@ class DeliveryPath {
   Logger& log_;
   SettleConfirms confirms_;
   std::uint64_t next_id_ = 1;
-  UnsettledKeys keys_;
   GetPath gets_;
   ConsumerTable consumers_;
   Revocations revocations_;
   DeliveryFlow flow_;
   SettlePath settles_;
+  Reclaims reclaims_;
   OversizedHeaders oversized_headers_{time_, log_};
   bool users_changed_ = false;  // since `unchecked_` was last filled
   std::deque<Reader> unchecked_;

@@ -6,34 +6,42 @@
 #include <iterator>
 
 #include "common/messages/failure_reason.h"
-#include "router/delivery/consumer.h"
 
 namespace segue::router {
 
-GetDeliveries::Subscription* GetDeliveries::find(QueueId queue) {
+Subscription* GetDeliveries::find(QueueId queue) {
   const auto found = subscriptions_.find(queue);
   return found == subscriptions_.end() ? nullptr : &found->second;
 }
 
-GetDeliveries::Subscription& GetDeliveries::add(QueueId queue, ConsumerId id,
-                                                const ShardRoute& route) {
+Subscription& GetDeliveries::add(SessionId session, QueueId queue, ConsumerId id,
+                                 const ShardRoute& route) {
   Subscription& subscription = subscriptions_[queue];
   subscription.id = id;
+  subscription.queue = queue;
   subscription.route = &route;
+  subscription.state = Subscription::State::kSubscribed;
+  subscription.terms.set_queue_id(queue.value);
+  subscription.terms.set_session(session.value);
   return subscription;
 }
 
-std::uint64_t GetDeliveries::delivered(const Subscription& subscription, QueueId queue,
-                                       std::uint64_t number) {
-  tags_.emplace(++last_tag_, Delivery{queue, subscription.incarnation, number});
+std::uint64_t GetDeliveries::delivered(Subscription& subscription, const v1::NodeDelivery& delivery,
+                                       bool no_ack, TimePoint now) {
+  const std::uint64_t number = delivery.first_number();
+  const NumberRange done{subscription.delivered + 1, no_ack ? number : number - 1};
+  if (done.first <= done.last) subscription.add_settled(done);
+  subscription.delivered = number;
+  if (no_ack) return 0;
+  subscription.held.add(delivery, subscription.settled, now);
+  tags_.emplace(++last_tag_, Delivery{subscription.queue, number});
   return last_tag_;
 }
 
-RangeSet GetDeliveries::tags_of(const std::function<bool(const Delivery&)>& selects) const {
+RangeSet GetDeliveries::tags_of(QueueId queue, const RangeSet& numbers) const {
   RangeSet tags;
   for (const auto& [tag, delivery] : tags_) {
-    if (selects(delivery) && delivery.incarnation == subscriptions_.at(delivery.queue).incarnation)
-      tags.add({tag, tag});
+    if (delivery.queue == queue && numbers.contains(delivery.number)) tags.add({tag, tag});
   }
   return tags;
 }
@@ -64,19 +72,9 @@ GetDeliveries::Settled GetDeliveries::settle(const v1::Settle& settle) {
 
 void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& settled,
                                Settled& result) {
-  const Subscription& subscription = subscriptions_.at(delivery.queue);
-  if (delivery.incarnation != subscription.incarnation) {
-    result.stale = true;
-    return;
-  }
-  const auto same = [&](const Part& part) {
-    return part.settle.consumer() == subscription.id.value;
-  };
-  auto part = std::find_if(result.parts.begin(), result.parts.end(), same);
-  if (part == result.parts.end()) {
-    part = result.parts.insert(part, Part{subscription.route, {}});
-    part->settle.set_consumer(subscription.id.value);
-  }
+  Subscription* const subscription = &subscriptions_.at(delivery.queue);
+  auto part = std::ranges::find(result.parts, subscription, &Part::subscription);
+  if (part == result.parts.end()) part = result.parts.insert(part, Part{subscription, {}});
   auto& ranges = *part->settle.mutable_settled();
   std::string reason = failure_reason(settled.reason());
   if (!ranges.empty() && ranges.rbegin()->reason() == reason &&
@@ -98,12 +96,6 @@ void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& 
   added.set_is_nack(settled.is_nack());
   added.set_was_revoked(settled.was_revoked());
   if (!reason.empty()) added.set_reason(std::move(reason));
-}
-
-void GetDeliveries::on_lost(const RouteFilter& lost) {
-  for (auto& [queue, subscription] : subscriptions_) {
-    if (lost(*subscription.route)) ++subscription.incarnation;
-  }
 }
 
 }  // namespace segue::router

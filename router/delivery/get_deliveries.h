@@ -1,13 +1,13 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <set>
 #include <unordered_map>
 
 #include "common/base/ids.h"
 #include "common/base/range_set.h"
+#include "router/delivery/consumer.h"
 #include "router/nodes/shard_routes.h"
 #include "segue/v1/client.pb.h"
 #include "segue/v1/peer.pb.h"
@@ -19,31 +19,18 @@ namespace segue::router {
 /// tag to its queue and the node's delivery number. Not thread-safe.
 class GetDeliveries {
  public:
-  struct Subscription {
-    ConsumerId id;
-    const ShardRoute* route = nullptr;
-    /// Counts the failures of the connection to the node. Used to detect acks for deliveries from
-    /// an earlier connection, because the node restarts its delivery numbers at 1.
-    std::uint64_t incarnation = 0;
-  };
   /// The acks, rejects and requeues from one client Settle frame that concern a single queue.
   struct Part {
-    const ShardRoute* route;
-    v1::PeerSettle settle;
-  };
-  struct Delivery {
-    QueueId queue;
-    std::uint64_t incarnation;
-    std::uint64_t number;
+    Subscription* subscription;
+    v1::Settle settle;  // with the node's delivery numbers
   };
   struct Settled {
     std::vector<Part> parts;
-    bool stale = false;
     std::string invalid;
   };
 
   Subscription* find(QueueId queue);
-  Subscription& add(QueueId queue, ConsumerId id, const ShardRoute& route);
+  Subscription& add(SessionId session, QueueId queue, ConsumerId id, const ShardRoute& route);
   const std::map<QueueId, Subscription>& subscriptions() const { return subscriptions_; }
 
   /// The ids of Get requests that await a node's reply.
@@ -52,16 +39,21 @@ class GetDeliveries {
   /// and a session fetches only one large message at a time. See GetPath.
   std::size_t waiting_requests = 0;
 
-  /// Records the node's delivery `number` and returns the delivery tag to give to the client.
-  std::uint64_t delivered(const Subscription& subscription, QueueId queue, std::uint64_t number);
+  /// Records a delivery, and returns the tag to give to the client, or 0 with `no_ack`. Requires a
+  /// number above `subscription.delivered`.
+  std::uint64_t delivered(Subscription& subscription, const v1::NodeDelivery& delivery, bool no_ack,
+                          TimePoint now);
   std::size_t unsettled() const { return tags_.size(); }
-  /// Returns the tags of the unsettled deliveries that `selects` accepts, except the lost ones.
-  RangeSet tags_of(const std::function<bool(const Delivery&)>& selects) const;
+  /// Returns the tags of the unsettled deliveries from `queue` that have the node's `numbers`.
+  RangeSet tags_of(QueueId queue, const RangeSet& numbers) const;
   Settled settle(const v1::Settle& settle);
-  /// Invalidates the deliveries made over the selected routes.
-  void on_lost(const RouteFilter& lost);
 
  private:
+  struct Delivery {
+    QueueId queue;
+    std::uint64_t number;
+  };
+
   void settle_one(const Delivery& delivery, const v1::SettledTags& settled, Settled& result);
 
   std::map<QueueId, Subscription> subscriptions_;

@@ -71,9 +71,10 @@ void GetPath::send(Get get) {
                         session->reply_bytes() < kMaxUnreadBytes;
   request.mutable_get()->set_small_only(!is_alone && !get.has_large_turn);
   if (route.node != nullptr) {
-    GetDeliveries::Subscription* subscription = gets.find(id);
-    if (subscription == nullptr) subscription = &gets.add(id, ConsumerId(next_id_++), route);
-    owners_.try_emplace(subscription->id, Owner{session->id(), id});
+    Subscription* subscription = gets.find(id);
+    if (subscription == nullptr)
+      subscription = &gets.add(session->id(), id, ConsumerId(next_id_++), route);
+    subscriptions_.try_emplace(subscription->id, subscription);
     request.mutable_get()->set_consumer(subscription->id.value);
   }
   NodeRequests::Options options;
@@ -136,11 +137,11 @@ void GetPath::complete(const Get& get, QueueId queue, v1::QueueReply& reply,
   if (result.found() && !result.mutable_batch()->ParseFromString(reply.delivery().batch())) {
     return context.fail(Code::kInternalError, "", "cannot parse the node's reply");
   }
-  if (result.found() && !get.no_ack) {
-    const GetDeliveries::Subscription& source = *gets.find(queue);
-    result.set_tag(gets.delivered(source, queue, reply.delivery().first_number()));
-    keys_.on_delivered(context.session(), 0, result.tag(), reply.delivery().keys(),
-                       {source.id, queue, source.route, 0});
+  if (result.found()) {
+    Subscription& source = *gets.find(queue);
+    if (reply.delivery().first_number() <= source.delivered)
+      return context.fail(Code::kInternalError, "", "the node has repeated a delivery number");
+    result.set_tag(gets.delivered(source, reply.delivery(), get.no_ack, time_.now));
   }
   if (get.partitioned != QueueId()) return finish_partitioned(get, std::move(answer), body);
   context.reply(std::move(answer), reply.has_delivery() ? &body : nullptr);
@@ -185,10 +186,6 @@ void GetPath::on_tick() {
   for (const SessionId session : waiting) fetch_large(session);
 }
 
-void GetPath::on_lost(const RouteFilter& lost) {
-  for (auto& [session, gets] : deliveries_) gets.on_lost(lost);
-}
-
 void GetPath::end_session(SessionId session) {
   large_.erase(session);
   const auto gets = deliveries_.extract(session);
@@ -196,17 +193,12 @@ void GetPath::end_session(SessionId session) {
   // The nodes do not reply once the subscriptions have ended.
   for (const std::uint64_t request : gets.mapped().pending_requests) requests_.forget(request);
   for (const auto& [queue, subscription] : gets.mapped().subscriptions())
-    owners_.erase(subscription.id);
+    subscriptions_.erase(subscription.id);
 }
 
 const GetDeliveries* GetPath::find(SessionId session) const {
   const auto found = deliveries_.find(session);
   return found == deliveries_.end() ? nullptr : &found->second;
-}
-
-std::optional<GetPath::Owner> GetPath::owner_of(ConsumerId subscription) const {
-  const auto found = owners_.find(subscription);
-  return found == owners_.end() ? std::nullopt : std::optional(found->second);
 }
 
 }  // namespace segue::router

@@ -9,7 +9,6 @@
 
 #include "router/catalog/catalog_view.h"
 #include "router/delivery/get_deliveries.h"
-#include "router/delivery/unsettled_keys.h"
 #include "router/nodes/node_requests.h"
 #include "router/session/request_context.h"
 #include "router/session/session_table.h"
@@ -27,19 +26,17 @@ class GetPath {
   /// `next_id` is the counter from which all subscriptions take their ids. The references must
   /// outlive this object.
   GetPath(const CatalogView& catalog, ShardRoutes& routes, SessionTable& sessions,
-          NodeRequests& requests, UnsettledKeys& keys, std::uint64_t& next_id)
+          NodeRequests& requests, const LoopTime& time, std::uint64_t& next_id)
       : catalog_(catalog),
         routes_(routes),
         sessions_(sessions),
         requests_(requests),
-        keys_(keys),
+        time_(time),
         next_id_(next_id) {}
 
   /// Requires that the session may read `queue`.
   void get(const RequestContext& context, const v1::QueueDefinition& queue, bool no_ack);
   void on_tick();
-  /// Invalidates the deliveries that were made over the selected routes.
-  void on_lost(const RouteFilter& lost);
   /// Abandons the session's pending requests. The caller must end its subscriptions.
   void end_session(SessionId session);
 
@@ -51,14 +48,14 @@ class GetPath {
     const GetDeliveries* const gets = find(session);
     return gets != nullptr && gets->unsettled() > 0;
   }
-  struct Owner {
-    SessionId session;
-    QueueId queue;
-  };
-  /// Returns the session whose gets use the subscription, or nullopt if there is none.
-  std::optional<Owner> owner_of(ConsumerId subscription) const;
+  /// Returns the subscriptions of all sessions' gets.
+  const std::unordered_map<ConsumerId, Subscription*>& subscriptions() const {
+    return subscriptions_;
+  }
   /// Returns the number of records in memory. Used to detect leaks.
-  std::size_t retained_count() const { return deliveries_.size() + owners_.size() + large_.size(); }
+  std::size_t retained_count() const {
+    return deliveries_.size() + subscriptions_.size() + large_.size();
+  }
 
  private:
   /// A Get request, and the partitions that it has yet to try, the next one last.
@@ -90,10 +87,10 @@ class GetPath {
   ShardRoutes& routes_;
   SessionTable& sessions_;
   NodeRequests& requests_;
-  UnsettledKeys& keys_;
+  const LoopTime& time_;
   std::uint64_t& next_id_;
   std::unordered_map<SessionId, GetDeliveries> deliveries_;
-  std::unordered_map<ConsumerId, Owner> owners_;  // by subscription
+  std::unordered_map<ConsumerId, Subscription*> subscriptions_;
   std::unordered_map<SessionId, LargeGets> large_;
   std::uint64_t turn_ = 0;     // rotates the partition that a Get tries first
   std::vector<Get> deferred_;  // until the next tick

@@ -1,36 +1,23 @@
 #include "router/delivery/revocations.h"
 
-#include <algorithm>
-
 namespace segue::router {
 
-void Revocations::on_revoked(const Node& node, ConsumerId id,
-                             const v1::RevokedDeliveries& revoked) {
-  RangeSet numbers;
+void Revocations::on_revoked(Subscription& subscription, const v1::RevokedDeliveries& revoked) {
   for (const v1::Range& range : revoked.numbers()) {
-    if (range.first() <= range.last() && range.last() < UINT64_MAX)
-      numbers.add({range.first(), range.last()});
+    if (range.first() > range.last() || range.last() == UINT64_MAX) continue;
+    const NumberRange numbers{range.first(), range.last()};
+    subscription.revoked[revoked.reason()].add(numbers);
+    if (revoked.reason() == v1::REVOKE_REASON_CANCELLED) {
+      subscription.held.on_cancelled(numbers);
+    } else {
+      subscription.held.forget(numbers);
+    }
   }
-  if (Subscription* const subscription = consumers_.find(id)) {
-    if (subscription->route->node != &node) return;
-    for (const auto& [first, last] : numbers.ranges())
-      subscription->revoked[revoked.reason()].add({first, last});
-    report_written(*subscription);
-  } else if (const auto owner = gets_.owner_of(id)) {
-    const GetDeliveries& gets = *gets_.find(owner->session);
-    if (gets.subscriptions().at(owner->queue).route->node != &node) return;
-    const auto is_revoked = [&](const GetDeliveries::Delivery& delivery) {
-      return delivery.queue == owner->queue && numbers.contains(delivery.number);
-    };
-    send(owner->session, 0, gets.tags_of(is_revoked), revoked.reason());
-  }
+  report_written(subscription);
 }
 
 void Revocations::report_written(Subscription& subscription) {
-  const Consumer& consumer = *subscription.consumer;
-  const std::uint64_t last_tag =
-      consumer.tags ? consumer.tags->written_through(subscription.id) : subscription.last_tag();
-  const std::uint64_t written = std::max(last_tag, subscription.base) - subscription.base;
+  const std::uint64_t written = subscription.written();
   for (auto& [reason, numbers] : subscription.revoked) {
     RangeSet due = numbers;
     due.remove({written + 1, UINT64_MAX - 1});
@@ -47,22 +34,10 @@ void Revocations::revoke_all(const Subscription& subscription, v1::RevokeReason 
   report(subscription, numbers, reason);
 }
 
-void Revocations::on_gets_lost(const RouteFilter& lost) {
-  for (const auto& [session, gets] : gets_.all()) {
-    const auto is_lost = [&](const GetDeliveries::Delivery& delivery) {
-      return lost(*gets.subscriptions().at(delivery.queue).route);
-    };
-    send(session, 0, gets.tags_of(is_lost), v1::REVOKE_REASON_REQUEUED);
-  }
-}
-
 void Revocations::on_queue_deleted(QueueId queue) {
-  const auto is_from_queue = [queue](const GetDeliveries::Delivery& delivery) {
-    return delivery.queue == queue;
-  };
   for (const auto& [session, gets] : gets_.all()) {
-    if (gets.subscriptions().contains(queue))
-      send(session, 0, gets.tags_of(is_from_queue), v1::REVOKE_REASON_QUEUE_DELETED);
+    if (const auto found = gets.subscriptions().find(queue); found != gets.subscriptions().end())
+      revoke_all(found->second, v1::REVOKE_REASON_QUEUE_DELETED);
   }
 }
 
@@ -70,12 +45,14 @@ void Revocations::report(const Subscription& subscription, const RangeSet& numbe
                          v1::RevokeReason reason) {
   // Nobody else can receive these deliveries in the consumer's place.
   if (subscription.terms.no_ack() || subscription.terms.has_stream()) return;
-  const Consumer& consumer = *subscription.consumer;
-  RangeSet tags;
-  for (const auto& [first, last] : numbers.ranges())
-    tags.add({subscription.base + first, subscription.base + last});
-  if (consumer.tags && !tags.empty()) tags = consumer.tags->tags_of(subscription.id, tags);
-  send(consumer.session, consumer.number, tags, reason);
+  if (numbers.empty()) return;
+  if (const Consumer* const consumer = subscription.consumer) {
+    return send(consumer->session, consumer->number,
+                consumer->tags ? consumer->tags->tags_of(subscription.id, numbers) : numbers,
+                reason);
+  }
+  const SessionId session(subscription.terms.session());
+  send(session, 0, gets_.find(session)->tags_of(subscription.queue, numbers), reason);
 }
 
 void Revocations::send(SessionId session, std::uint64_t consumer, const RangeSet& tags,

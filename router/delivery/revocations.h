@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/base/range_set.h"
-#include "router/delivery/consumer_table.h"
+#include "router/delivery/consumer.h"
 #include "router/delivery/get_path.h"
 #include "router/session/session_table.h"
 
@@ -12,32 +12,28 @@ namespace segue::router {
 class Revocations {
  public:
   /// The references must outlive this object.
-  Revocations(const ConsumerTable& consumers, const GetPath& gets, SessionTable& sessions)
-      : consumers_(consumers), gets_(gets), sessions_(sessions) {}
+  Revocations(const GetPath& gets, SessionTable& sessions) : gets_(gets), sessions_(sessions) {}
 
-  /// Passes on a node's report about the subscription `id`, which may be that of a session's gets.
-  void on_revoked(const Node& node, ConsumerId id, const v1::RevokedDeliveries& revoked);
+  /// Tells the client which deliveries its node has revoked. A delivery that is still in the router
+  /// is reported once it has been written.
+  void on_revoked(Subscription& subscription, const v1::RevokedDeliveries& revoked);
   /// Reports the subscription's deliveries that were revoked before they had left the router. Call
   /// after writing deliveries.
   void on_written(Subscription& subscription) {
     if (!subscription.revoked.empty()) report_written(subscription);
   }
-  /// Revokes all unsettled deliveries of a subscription. Call before it is reset or removed.
+  /// Revokes all unsettled deliveries of a subscription. Call before it is removed.
   void revoke_all(const Subscription& subscription, v1::RevokeReason reason);
-  /// Revokes the unsettled gets that were made over the selected routes. Call before
-  /// GetPath::on_lost().
-  void on_gets_lost(const RouteFilter& lost);
+  /// Revokes the subscription's deliveries with the node's `numbers`.
+  void report(const Subscription& subscription, const RangeSet& numbers, v1::RevokeReason reason);
   /// Revokes the unsettled gets from a queue or partition.
   void on_queue_deleted(QueueId queue);
 
  private:
   void report_written(Subscription& subscription);
-  /// Takes the node's delivery numbers.
-  void report(const Subscription& subscription, const RangeSet& numbers, v1::RevokeReason reason);
   void send(SessionId session, std::uint64_t consumer, const RangeSet& tags,
             v1::RevokeReason reason);
 
-  const ConsumerTable& consumers_;
   const GetPath& gets_;
   SessionTable& sessions_;
 };

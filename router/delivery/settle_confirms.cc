@@ -32,14 +32,45 @@ void SettleConfirms::reply_if_complete(Join& join) {
   session->send(frame);
 }
 
-void SettleConfirms::close_part(std::map<std::uint64_t, PendingPart>::iterator part,
-                                const v1::Error* error) {
-  const JoinPtr join = part->second.join;
+std::uint64_t SettleConfirms::postpone(const JoinPtr& join, const ShardRoute& route,
+                                       ConsumerId consumer, TimePoint deadline) {
+  const std::uint64_t id = add(join, route, consumer);
+  pending_.at(id).is_postponed = true;
+  deadlines_.emplace_back(deadline, id);
+  return id;
+}
+
+SettleConfirms::JoinPtr SettleConfirms::resume(std::uint64_t id) {
+  const auto part = pending_.find(id);
+  return part == pending_.end() ? nullptr : remove_part(part);
+}
+
+void SettleConfirms::on_tick(TimePoint now) {
+  for (; !deadlines_.empty() && deadlines_.front().first <= now; deadlines_.pop_front()) {
+    const auto part = pending_.find(deadlines_.front().second);
+    if (part == pending_.end()) continue;
+    const v1::Error error = make_error(
+        Code::kShardUnavailable, "",
+        fmt::format("the settle is not confirmed yet, so the messages may be redelivered: {}",
+                    part->second.route->problem()));
+    close_part(part, &error);
+  }
+}
+
+SettleConfirms::JoinPtr SettleConfirms::remove_part(
+    std::map<std::uint64_t, PendingPart>::iterator part) {
+  JoinPtr join = std::move(part->second.join);
   pending_.erase(part);
   const auto count = pending_by_session_.find(join->session);
   if (count != pending_by_session_.end() && --count->second == 0) pending_by_session_.erase(count);
-  if (error != nullptr && !join->error.has_value()) join->error = *error;
   --join->pending;
+  return join;
+}
+
+void SettleConfirms::close_part(std::map<std::uint64_t, PendingPart>::iterator part,
+                                const v1::Error* error) {
+  const JoinPtr join = remove_part(part);
+  if (error != nullptr && !join->error.has_value()) join->error = *error;
   reply_if_complete(*join);
 }
 
@@ -53,7 +84,7 @@ void SettleConfirms::on_lost(const RouteFilter& lost) {
   for (auto part = pending_.begin(); part != pending_.end();) {
     const auto current = part++;
     const ShardRoute& route = *current->second.route;
-    if (!lost(route)) continue;
+    if (!lost(route) || current->second.is_postponed) continue;
     const v1::Error error = make_error(
         Code::kShardUnavailable, "",
         fmt::format("node {} {} before it confirmed the settle; the messages may be redelivered",

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -31,6 +32,14 @@ class SettleConfirms {
   static JoinPtr begin(SessionId session, std::uint64_t confirm_id);
   /// Makes `join` wait for a reply over `route`. Returns the confirm_id to send.
   std::uint64_t add(const JoinPtr& join, const ShardRoute& route, ConsumerId consumer);
+  /// Makes `join` wait for a settle that cannot be sent yet, but fails it at `deadline`. Returns
+  /// the id for resume().
+  std::uint64_t postpone(const JoinPtr& join, const ShardRoute& route, ConsumerId consumer,
+                         TimePoint deadline);
+  /// Ends that wait, and returns its join. The caller must finish() it. Returns null if it has
+  /// failed.
+  JoinPtr resume(std::uint64_t id);
+  void on_tick(TimePoint now);
   /// Sends SettleOk to the client if no node reply is outstanding. Call it after the last add().
   void finish(const JoinPtr& join) { reply_if_complete(*join); }
 
@@ -49,14 +58,17 @@ class SettleConfirms {
     const ShardRoute* route;
     ConsumerId consumer;
     JoinPtr join;
+    bool is_postponed = false;
   };
 
+  JoinPtr remove_part(std::map<std::uint64_t, PendingPart>::iterator part);
   void close_part(std::map<std::uint64_t, PendingPart>::iterator part, const v1::Error* error);
   void reply_if_complete(Join& join);
 
   SessionTable& sessions_;
   std::uint64_t next_id_ = 1;
   std::map<std::uint64_t, PendingPart> pending_;
+  std::deque<std::pair<TimePoint, std::uint64_t>> deadlines_;  // of the postponed parts
   std::unordered_map<SessionId, std::size_t> pending_by_session_;
 };
 

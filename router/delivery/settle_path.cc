@@ -6,6 +6,7 @@
 #include <chrono>
 #include <utility>
 
+#include "common/base/ranges_within.h"
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -16,9 +17,10 @@ namespace {
 constexpr std::size_t kMaxSettleConfirms = 65536;
 
 v1::Error stale_error() {
-  return make_error(Code::kShardUnavailable, "",
-                    "cannot settle deliveries made before the link to the node was reset; the "
-                    "messages will be redelivered");
+  return make_error(
+      Code::kShardUnavailable, "",
+      "cannot settle deliveries that were lost when the link to the node was reset; the "
+      "messages will be redelivered");
 }
 
 /// Records a settle's error in `join`. Returns true if `invalid` is empty.
@@ -90,13 +92,18 @@ bool SettlePath::forward(Subscription& subscription, const v1::Settle& settle, c
   TranslatedSettle translated = translate(subscription, settle);
   const bool valid = note_errors(join, translated.stale, translated.invalid);
   if (translated.settle.settled_size() == 0) return valid;
+  if (subscription.hold != Subscription::Hold::kConfirmed) {
+    postpone(subscription, translated.settle, join);
+    return valid;
+  }
   if (crash) *translated.settle.mutable_crash() = crash->for_node_of(subscription.id);
   for (const v1::SettledTags& settled : translated.settle.settled()) {
     if (settled.outcome() == v1::OUTCOME_EXTEND) continue;
-    subscription.add_settled({settled.tags().first(), settled.tags().last()});
+    const NumberRange numbers{settled.tags().first(), settled.tags().last()};
+    if (settled.outcome() != v1::OUTCOME_ACK) subscription.held.forget(numbers);
+    subscription.add_settled(numbers);
     const auto receipt = receipts_.find(subscription.id);
-    if (receipt != receipts_.end() &&
-        receipt->second.tag <= subscription.base + settled.tags().last()) {
+    if (receipt != receipts_.end() && receipt->second.tag <= numbers.last) {
       receipts_.erase(receipt);  // the node takes the settle as a receipt
     }
   }
@@ -106,6 +113,46 @@ bool SettlePath::forward(Subscription& subscription, const v1::Settle& settle, c
   const std::uint64_t max_waiting = max_waiting_acks(subscription, translated.settle);
   routes_.send(*subscription.route, std::move(translated.settle), max_waiting);
   return valid;
+}
+
+void SettlePath::postpone(Subscription& subscription, const v1::PeerSettle& settle,
+                          const JoinPtr& join) {
+  v1::Settle kept;
+  for (const v1::SettledTags& settled : settle.settled()) {
+    // An extension needs no forwarding, because a reclaim restarts the timeout.
+    if (settled.outcome() == v1::OUTCOME_EXTEND) continue;
+    // Keeping each delivery only once bounds the memory.
+    for (const NumberRange& open :
+         ranges_outside(subscription.settled, {settled.tags().first(), settled.tags().last()})) {
+      for (const NumberRange& part : ranges_outside(subscription.postponed_numbers, open)) {
+        subscription.postponed_numbers.add(part);
+        v1::Range& tags = *(*kept.add_settled() = settled).mutable_tags();
+        tags.set_first(part.first);
+        tags.set_last(part.last);
+      }
+    }
+  }
+  const bool has_work = std::ranges::any_of(settle.settled(), [](const v1::SettledTags& settled) {
+    return settled.outcome() != v1::OUTCOME_EXTEND;
+  });
+  if (kept.settled().empty()) {
+    note_errors(join, /*stale=*/has_work, "");
+    return;
+  }
+  const std::uint64_t confirm_id =
+      join->confirm_id == 0
+          ? 0
+          : confirms_.postpone(join, *subscription.route, subscription.id, time_.now + max_wait_);
+  subscription.postponed.push_back({std::move(kept), confirm_id});
+}
+
+void SettlePath::forward_postponed(Subscription& subscription) {
+  subscription.postponed_numbers.clear();
+  for (const auto& [settle, confirm_id] : std::exchange(subscription.postponed, {})) {
+    const JoinPtr join = confirms_.resume(confirm_id);
+    forward(subscription, settle, join ? join : SettleConfirms::begin({}, 0), std::nullopt);
+    if (join) confirms_.finish(join);
+  }
 }
 
 // Fails an ack, reject or requeue whose consumer does not exist. The delivery tags are reported as
@@ -129,15 +176,10 @@ bool SettlePath::settle_removed(const v1::Settle& settle, const JoinPtr& join) {
 }
 
 bool SettlePath::settle_gets(const v1::Settle& settle, const JoinPtr& join) {
-  GetDeliveries::Settled settled = gets_.deliveries(join->session).settle(settle);
-  for (GetDeliveries::Part& part : settled.parts) {
-    if (join->confirm_id != 0) {
-      part.settle.set_confirm_id(
-          confirms_.add(join, *part.route, ConsumerId(part.settle.consumer())));
-    }
-    routes_.send(*part.route, std::move(part.settle));
-  }
-  return note_errors(join, settled.stale, settled.invalid);
+  const GetDeliveries::Settled settled = gets_.deliveries(join->session).settle(settle);
+  for (const GetDeliveries::Part& part : settled.parts)
+    forward(*part.subscription, part.settle, join, std::nullopt);
+  return note_errors(join, /*stale=*/false, settled.invalid);
 }
 
 // ---- receipts
@@ -152,9 +194,7 @@ void SettlePath::on_received(Consumer& consumer, std::uint64_t tag,
 void SettlePath::add_receipt(ConsumerId id, std::uint64_t tag, std::optional<std::uint64_t> bytes) {
   // Far below the 64 KiB for which a node assumes that a client has seen unreported deliveries.
   constexpr std::uint64_t kMaxUnreportedBytes = 8 << 10;
-  if (Subscription* const subscription = consumers_.find(id);
-      subscription != nullptr && tag > subscription->base)
-    subscription->on_sent(tag - subscription->base);
+  if (Subscription* const subscription = consumers_.find(id)) subscription->on_sent(tag);
   if (receipts_.empty()) timer_ = time_.now + std::chrono::milliseconds(2);
   Receipt& receipt = receipts_[id];
   receipt = {tag, receipt.bytes + bytes.value_or(kMaxUnreportedBytes)};
@@ -171,10 +211,10 @@ void SettlePath::run_timers() {
 void SettlePath::send_receipt(ConsumerId id, std::uint64_t tag) {
   const Subscription* const subscription = consumers_.find(id);
   if (subscription == nullptr || subscription->state == Subscription::State::kWaiting) return;
-  if (tag <= subscription->base || tag > subscription->last_tag()) return;
+  if (tag == 0 || tag > subscription->delivered) return;
   v1::ConsumerCommand command;
   command.set_consumer(id.value);
-  command.set_received(tag - subscription->base);
+  command.set_received(tag);
   routes_.send(*subscription->route, std::move(command));
 }
 

@@ -16,18 +16,22 @@ namespace segue::router {
 /// deliveries. Not thread-safe.
 class SettlePath {
  public:
-  /// The references must outlive this object.
+  /// A confirmed settle waits at most `max_wait` for a node that is down. The references must
+  /// outlive this object.
   SettlePath(ConsumerTable& consumers, DeliveryFlow& flow, GetPath& gets, SettleConfirms& confirms,
-             ShardRoutes& routes, const LoopTime& time)
+             ShardRoutes& routes, Duration max_wait, const LoopTime& time)
       : consumers_(consumers),
         flow_(flow),
         gets_(gets),
         confirms_(confirms),
         routes_(routes),
+        max_wait_(max_wait),
         time_(time) {}
 
   /// Returns the consumer whose deliveries were settled, or null if there is none.
   Consumer* on_settle(Session& session, const v1::Settle& settle);
+  /// Forwards the settles that have waited for the node to confirm the subscription's deliveries.
+  void forward_postponed(Subscription& subscription);
   /// See DeliveryPath::on_received().
   void on_received(Consumer& consumer, std::uint64_t tag, std::optional<std::uint64_t> bytes);
   /// Sends the receipts that have waited until next_timer().
@@ -44,6 +48,7 @@ class SettlePath {
   /// These return false if a tag is invalid. forward() takes the subscription's own tags.
   bool forward(Subscription& subscription, const v1::Settle& settle, const JoinPtr& join,
                const std::optional<CrashCulprit>& crash);
+  void postpone(Subscription& subscription, const v1::PeerSettle& settle, const JoinPtr& join);
   bool settle_mapped(Consumer& consumer, const v1::Settle& settle, const JoinPtr& join,
                      const std::optional<CrashCulprit>& crash);
   bool settle_removed(const v1::Settle& settle, const JoinPtr& join);
@@ -56,6 +61,7 @@ class SettlePath {
   GetPath& gets_;
   SettleConfirms& confirms_;
   ShardRoutes& routes_;
+  const Duration max_wait_;
   const LoopTime& time_;
   std::map<ConsumerId, Receipt> receipts_;  // not sent yet
   TimePoint timer_{};

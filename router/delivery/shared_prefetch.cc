@@ -46,14 +46,8 @@ SharedPrefetch::Batch slice(const SharedPrefetch::Batch& batch, std::uint32_t fi
   copy(whole.offsets(), part.mutable_offsets());
   copy(whole.keys(), part.mutable_keys());
   part.set_client_keeps_order(whole.client_keeps_order());
-  decltype(batch.keys) keys;
-  copy(batch.keys, &keys);
-  return {batch.source,
-          batch.first_tag + first,
-          count,
-          part.SerializeAsString(),
-          (*messages)->body_run(first, count),
-          std::move(keys)};
+  return {batch.source, batch.first_tag + first, count, part.SerializeAsString(),
+          (*messages)->body_run(first, count)};
 }
 
 }  // namespace
@@ -169,11 +163,11 @@ void SharedPrefetch::on_settled(ConsumerId id, std::uint64_t count) {
   }
 }
 
-void SharedPrefetch::on_lost(ConsumerId id) {
+void SharedPrefetch::on_lost(ConsumerId id, std::uint64_t held) {
   Source& source = sources_.at(id);
   revoke(source);
-  source.member->used -= source.held;
-  used_ -= std::exchange(source.held, 0);
+  source.member->used = source.member->used - source.held + held;
+  used_ = used_ - std::exchange(source.held, held) + held;
   source.unsent.clear();
   source.unsent_count = 0;
   source.has_backlog = source.is_asked = false;

@@ -35,7 +35,6 @@ class SharedPrefetch {
     std::uint32_t count = 0;
     std::string messages;  // a serialized DeliveryBatch
     SharedBytes bodies;
-    google::protobuf::RepeatedField<std::uint64_t> keys{};  // see NodeDelivery.keys
   };
   /// Carries out the decisions, in order. Must not call back into this object.
   class Output {
@@ -82,8 +81,8 @@ class SharedPrefetch {
   /// Frees the room of `count` deliveries. Call serve() before the source learns of the settle,
   /// because it would otherwise use the room again.
   void on_settled(ConsumerId id, std::uint64_t count);
-  /// Forgets the source's deliveries, which its node has requeued.
-  void on_lost(ConsumerId id);
+  /// Drops the unsent deliveries of a source that subscribes again. The client still holds `held`.
+  void on_lost(ConsumerId id, std::uint64_t held = 0);
   /// Ignores a source that was removed.
   void on_barrier(ConsumerId id);
 

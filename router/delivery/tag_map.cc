@@ -13,7 +13,7 @@ namespace segue::router {
 
 TagMap::TagMap(ConsumerId first, std::uint64_t last_tag, const RangeSet& unsettled)
     : last_tag_(last_tag), joined_at_(last_tag), unsettled_(unsettled.count()) {
-  progress_[first] = {.unsettled = unsettled_, .written_through = last_tag, .lost_through = 0};
+  progress_[first] = {.unsettled = unsettled_, .written_through = last_tag};
   for (const auto& [low, high] : unsettled.ranges()) open_[high] = {first, {low, high}};
   if (last_tag > 0) unreceived_[last_tag] = {first, {1, last_tag}};
 }
@@ -31,16 +31,32 @@ std::uint64_t TagMap::add(ConsumerId subscription, NumberRange tags, bool needs_
   return last_tag_ - tags.count() + 1;
 }
 
-void TagMap::on_lost(ConsumerId subscription) {
-  Progress& lost = progress_[subscription];
-  unsettled_ -= std::exchange(lost.unsettled, 0);
-  lost.lost_through = lost.written_through;
+void TagMap::on_lost(ConsumerId subscription, const RangeSet& own_tags) {
+  if (own_tags.empty()) return;
+  for (auto at = open_.begin(); at != open_.end();) {
+    const auto [last, run] = *at++;
+    if (run.subscription != subscription || run.is_lost) continue;
+    // The last part replaces the run, and the others come before it.
+    const auto store = [&](NumberRange part, bool is_lost) {
+      open_[last - (run.tags.last - part.last)] = {subscription, part, is_lost};
+    };
+    for (const NumberRange& part : ranges_outside(own_tags, run.tags)) store(part, false);
+    for (const NumberRange& part : ranges_within(own_tags, run.tags)) {
+      store(part, true);
+      progress_.at(subscription).unsettled -= part.count();
+      unsettled_ -= part.count();
+    }
+  }
+}
+
+std::uint64_t TagMap::unsettled(ConsumerId subscription) const {
+  const auto found = progress_.find(subscription);
+  return found == progress_.end() ? 0 : found->second.unsettled;
 }
 
 const std::pair<const std::uint64_t, TagMap::Run>* TagMap::oldest_run() const {
   for (const auto& entry : open_) {
-    if (entry.second.tags.last > progress_.at(entry.second.subscription).lost_through)
-      return &entry;
+    if (!entry.second.is_lost) return &entry;
   }
   return nullptr;
 }
@@ -91,7 +107,7 @@ std::uint64_t TagMap::take(const v1::SettledTags& tags, Settled& settled) {
     const NumberRange own{run.tags.first + (low - first), run.tags.first + (high - first)};
     taken += own.count();
     Progress& of_run = progress_.at(run.subscription);
-    const bool is_lost = own.last <= of_run.lost_through;
+    const bool is_lost = run.is_lost;
     settled.stale |= is_lost;
     if (!is_lost) {
       v1::SettledTags& part = *settled.parts[run.subscription].settle.add_settled() = tags;
@@ -108,8 +124,8 @@ std::uint64_t TagMap::take(const v1::SettledTags& tags, Settled& settled) {
       unsettled_ -= own.count();
     }
     at = open_.erase(at);
-    if (first < low) open_[low - 1] = {run.subscription, {run.tags.first, own.first - 1}};
-    if (high < last) open_[last] = {run.subscription, {own.last + 1, run.tags.last}};
+    if (first < low) open_[low - 1] = {run.subscription, {run.tags.first, own.first - 1}, is_lost};
+    if (high < last) open_[last] = {run.subscription, {own.last + 1, run.tags.last}, is_lost};
   }
   return taken;
 }

@@ -20,8 +20,8 @@ class TagMap {
 
   /// Assigns the client's tags to the subscription's `tags`, and returns the first one.
   std::uint64_t add(ConsumerId subscription, NumberRange tags, bool needs_ack);
-  /// Makes the subscription's deliveries stale, because its node has requeued them.
-  void on_lost(ConsumerId subscription);
+  /// Makes the subscription's deliveries `own_tags` stale, because its node no longer has them.
+  void on_lost(ConsumerId subscription, const RangeSet& own_tags);
 
   /// The part of a client's settle that belongs to one subscription.
   struct Part {
@@ -52,6 +52,7 @@ class TagMap {
   std::uint64_t written_through(ConsumerId subscription) const;
   std::uint64_t last_tag() const { return last_tag_; }
   std::uint64_t unsettled() const { return unsettled_; }
+  std::uint64_t unsettled(ConsumerId subscription) const;
   /// Returns the number of map entries that grow with the deliveries.
   std::size_t entries() const { return open_.size() + unreceived_.size(); }
 
@@ -59,12 +60,12 @@ class TagMap {
   struct Progress {
     std::uint64_t unsettled = 0;
     std::uint64_t written_through = 0;
-    std::uint64_t lost_through = 0;
   };
   /// Deliveries that are consecutive for the client and for their subscription.
   struct Run {
     ConsumerId subscription;
     NumberRange tags;  // the subscription's
+    bool is_lost = false;
   };
 
   /// Returns the oldest entry of `open_` that is not stale, or null.

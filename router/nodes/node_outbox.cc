@@ -67,7 +67,8 @@ void NodeOutbox::defer_until(TimePoint time) {
 }
 
 void NodeOutbox::consumer_command(v1::ConsumerCommand command, CatalogIndex required_index) {
-  Frame& frame = frame_for(Kind::kConsumers, sizeof command, required_index);
+  const std::size_t bytes = command.subscribe().has_reclaim() ? command.ByteSizeLong() : 0;
+  Frame& frame = frame_for(Kind::kConsumers, sizeof command + bytes, required_index);
   *frame.frame.mutable_consumers()->add_commands() = std::move(command);
 }
 

@@ -190,6 +190,8 @@ class Session {
   void set_closed_in_order() { closed_in_order_ = true; }
   bool closed_in_order() const { return closed_in_order_; }
   bool ended() const { return ended_; }
+  /// Returns true if the session has ended with close(), and not with drop().
+  bool was_closed() const { return notify_client_; }
   const Status& end_reason() const { return end_reason_; }
   /// Sends a frame, such as the final confirms, although the session has ended. Does nothing after
   /// drop().

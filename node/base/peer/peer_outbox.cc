@@ -49,8 +49,11 @@ void PeerOutbox::flush_deliveries() {
 }
 
 void PeerOutbox::add(v1::ConsumerEvent event) {
+  // Many long answers together could exceed the limit of a frame.
+  constexpr int kMaxSharedRuns = 16;
+  const bool is_long = event.has_reclaimed() && event.reclaimed().runs_size() > kMaxSharedRuns;
   *events_.frame.mutable_consumer_events()->add_events() = std::move(event);
-  if (events_.count_item()) flush(events_);
+  if (events_.count_item() || is_long) flush(events_);
 }
 
 void PeerOutbox::add(v1::QueueReply reply, std::vector<SharedBytes> bodies) {

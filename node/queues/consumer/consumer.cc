@@ -56,6 +56,7 @@ void Consumer::subscribe(Queue& queue, const v1::Subscribe& request) {
   is_worker_pool_ = request.is_worker_pool();
   priority_ = request.priority();
   session_ = request.session();
+  if (request.has_holder()) set_holder(request.holder());
   window_bytes_ = request.window_bytes();
   ack_timeout_ = std::chrono::milliseconds(std::min<std::uint64_t>(
       request.ack_timeout_ms(), static_cast<std::uint64_t>(kMaxExpirationMs)));
@@ -82,6 +83,7 @@ void Consumer::save(v1::MovedConsumer& moved, TimePoint now) const {
   terms.set_session(session_);
   terms.set_subscribed_ms(subscribed_ms_);
   terms.set_activated_ms(activated_ms_);
+  if (holder_) *terms.mutable_holder() = *holder_;
   if (stream_) *terms.mutable_stream() = stream_->continuation();
   moved.set_number(number_);
   moved.set_for_gets(for_gets());
@@ -120,6 +122,21 @@ void Consumer::restore(const v1::MovedConsumer& moved) {
   }
   // These deliveries have spent the credit of another node, so they count only for the window.
   window_.forwarded(UINT64_MAX, [](const DeliveryWindow::Sent&) {});
+}
+
+void Consumer::continue_after(std::uint64_t delivered) {
+  if (next_number_ > 1) return;
+  last_received_ = last_counted_ = std::min(delivered, UINT64_MAX / 4);
+  next_number_ = last_received_ + 1;
+}
+
+void Consumer::make_absent(std::uint64_t number) {
+  stop();
+  suspended_ = true;
+  forwarded(UINT64_MAX);
+  claim_.reset();
+  peer_ = kAbsentPeer;
+  number_ = number;
 }
 
 Consumer::~Consumer() {

@@ -69,6 +69,19 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   void restore(const v1::MovedConsumer& moved);
   void resume() { suspended_ = false; }
   bool is_suspended() const { return suspended_; }
+  /// Continues the delivery numbers of a subscription that a failure has ended.
+  void continue_after(std::uint64_t delivered);
+
+  /// The peer of the consumers that wait for their router or client to return.
+  static constexpr PeerId kAbsentPeer{UINT64_MAX / 2};
+  bool is_absent() const { return peer_ == kAbsentPeer; }
+  /// Detaches the consumer from its router, and suspends it. It keeps its deliveries, and gets a
+  /// `number` of kAbsentPeer. Requires that it has left its queue.
+  void make_absent(std::uint64_t number);
+  /// Returns null unless the consumer has announced claims, or is absent.
+  const v1::Holder* holder() const { return holder_.get(); }
+  void set_holder(const v1::Holder& holder) { holder_ = std::make_unique<v1::Holder>(holder); }
+  bool announced_claims() const { return holder_ && holder_->router().empty(); }
 
   void subscribe(Queue& queue, const v1::Subscribe& request);
   /// Sets the subscription time of a consumer that displaces others. See DisplacementOrder.
@@ -207,8 +220,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Returns how many of the first `count` messages of `run` fit in the router's credit.
   std::uint32_t claim_credit(const MessageRun& run, std::uint32_t count, std::uint64_t overhead);
 
-  const PeerId peer_;
-  const std::uint64_t number_;
+  PeerId peer_;
+  std::uint64_t number_;
   const QueueId queue_id_;
   const ShardId shard_;
   bool suspended_ = false;
@@ -235,6 +248,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   Unacked unacked_;
   RangeSet cancelled_;
   std::unique_ptr<StreamCursor> stream_;
+  std::unique_ptr<v1::Holder> holder_;
   std::list<IncrementalTaskQueue::Task> tasks_;
   DeliveryWindow window_;
   Duration ack_timeout_{};

@@ -68,17 +68,14 @@ bool MessageGroups::is_strict_for(const Consumer& consumer) const {
 
 MessageGroups::Claim MessageGroups::claim(Key key) const {
   const auto found = groups_.find(key);
-  if (key == kNoGroup || found == groups_.end()) {
-    Consumer* const keeper = kept_.owner(queue_, key);
-    return {keeper != nullptr && key != kNoGroup && is_strict_for(*keeper), keeper};
-  }
+  if (key == kNoGroup || found == groups_.end()) return {};
   const Group& group = found->second;
   return {!group.deferred.empty() || is_blocked(group), group.owner};
 }
 
 MessageGroups::Group& MessageGroups::group_of(Key key) {
   Group& group = groups_[key];
-  if (std::exchange(group.key, key) != key) group.owner = kept_.owner(queue_, key);
+  group.key = key;
   return group;
 }
 
@@ -106,7 +103,7 @@ void MessageGroups::leave(TrackedMap::iterator at) {
   Group& group = *at->second.group;
   if (at->second.state == State::kUnacked) {
     if (--group.unacked > 0) return;
-    group.owner = kept_.owner(queue_, group.key);
+    group.owner = nullptr;
     --owned_;
     return;
   }
@@ -215,11 +212,23 @@ void MessageGroups::on_requeued(NumberRange sequences) {
   forget_beyond_horizon(sequences);
 }
 
-void MessageGroups::on_kept_changed(Key key) {
-  const auto found = groups_.find(key);
-  if (found == groups_.end() || found->second.unacked > 0) return;
-  found->second.owner = kept_.owner(queue_, key);
-  list(found->second);
+bool MessageGroups::may_own(const Consumer& consumer, Key key) const {
+  const Consumer* const owner = claim(key).owner;
+  return owner == nullptr || owner == &consumer;
+}
+
+void MessageGroups::adopt(Consumer& consumer, Key key, NumberRange sequences) {
+  on_removed(sequences);
+  for (std::uint64_t at = sequences.first; key != kNoGroup && at <= sequences.last; ++at)
+    deliver(consumer, key, Sequence{at});
+}
+
+void MessageGroups::pass_to(Consumer& consumer, NumberRange sequences) {
+  for (auto at = tracked_.lower_bound(sequences.first);
+       at != tracked_.end() && at->first <= sequences.last; ++at) {
+    Group& group = *at->second.group;
+    if (std::exchange(group.owner, &consumer) != &consumer) list(group);
+  }
 }
 
 Sequence MessageGroups::first_for(const Consumer& consumer) const {

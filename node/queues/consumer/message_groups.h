@@ -19,7 +19,6 @@
 #include "common/messages/message_batch.h"
 #include "node/base/memory_budget.h"
 #include "node/base/peer/peer_output.h"
-#include "node/queues/consumer/kept_keys.h"
 #include "node/queues/consumer/lookahead_pool.h"
 #include "segue/v1/delivery_state.pb.h"
 
@@ -29,7 +28,6 @@ class Consumer;
 
 /// Keeps each message group in order by delivering it to one consumer at a time
 /// (docs/decisions/0010). A consumer owns a group while it has unacknowledged messages from it.
-/// A group without such messages belongs to the consumer that KeptKeys names, if any.
 ///
 /// Delivery skips a message whose group is busy, so that other groups can proceed. Skipped and
 /// requeued messages are called "deferred". A group is blocked while one of its messages is in
@@ -59,11 +57,9 @@ class MessageGroups {
   /// This object's memory use counts against `pool` and `memory`. The references must outlive this
   /// object.
   MessageGroups(QueueId lane, std::string_view vhost, LookaheadPool& pool, MemoryBudget& memory,
-                const KeptKeys& kept, AddUnkeyed add_unkeyed)
+                AddUnkeyed add_unkeyed)
       : add_unkeyed_(std::move(add_unkeyed)),
         account_(pool, memory, vhost, lane, *this),
-        kept_(kept),
-        queue_(queue_of_lane(lane)),
         min_window_(is_fair_lane(lane) ? kMinFairWindow : kMinWindow) {}
   ~MessageGroups();
   MessageGroups(const MessageGroups&) = delete;
@@ -122,8 +118,12 @@ class MessageGroups {
   /// Records that these messages are ready again, so that first_for() can return them for
   /// redelivery.
   void on_requeued(NumberRange sequences);
-  /// Call after KeptKeys has changed for `key`.
-  void on_kept_changed(Key key);
+  /// Returns true unless another consumer owns the group.
+  bool may_own(const Consumer& consumer, Key key) const;
+  /// Records unacknowledged deliveries from before a failure. Requires may_own().
+  void adopt(Consumer& consumer, Key key, NumberRange sequences);
+  /// Makes `consumer` the owner of the groups of these unacknowledged messages.
+  void pass_to(Consumer& consumer, NumberRange sequences);
 
   /// Finds the oldest skipped or requeued message that `consumer` may receive. Returns its sequence
   /// number, or 0 if there is none.
@@ -207,8 +207,6 @@ class MessageGroups {
 
   const AddUnkeyed add_unkeyed_;
   LookaheadPool::Account account_;
-  const KeptKeys& kept_;
-  const QueueId queue_;
   const std::size_t min_window_;
   std::uint64_t horizon_ = kNoHorizon;
   std::size_t window_ = 0;  // see has_enough()

@@ -51,7 +51,8 @@ std::uint64_t Unacked::take(NumberRange numbers, std::vector<Run>& taken, const 
     const std::uint64_t each = run.bytes / run.count;
     const std::uint64_t before_bytes = each * before;
     const std::uint64_t after_bytes = each * after;
-    Run part{run.queue, run.first.next(before), cut, run.bytes - before_bytes - after_bytes};
+    Run part{run.queue, run.first.next(before), cut, run.bytes - before_bytes - after_bytes,
+             run.delivered_second};
     const Run remainder{run.queue, part.first.next(cut), after, after_bytes, run.delivered_second};
     ++runs;
     messages += cut;

@@ -29,6 +29,8 @@ class RedeliveryTracker {
   /// Ends recovery. Flags every message that may have been delivered before the restart as
   /// redelivered.
   void finish_replay() { recovered_watermark_ = watermark_; }
+  /// Returns the highest sequence that may have been delivered before the restart.
+  Sequence recovered_watermark() const { return recovered_watermark_; }
 
   /// Counts one delivery that ended without an acknowledgement.
   void apply_requeue(NumberRange range, RequeueKind kind = RequeueKind::kFailure);

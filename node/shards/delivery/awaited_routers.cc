@@ -8,7 +8,8 @@ void AwaitedRouters::on_router_up(PeerId peer, const std::string& router) {
   if (connected_.empty()) {
     connections_due_ = clock_.now + kMaxWait;
     for (auto& [shard, wait] : shards_) wait.until = connections_due_;
-    for (auto& [key, reservation] : reservations_) reservation.until = connections_due_;
+    for (auto& [key, reservation] : reservations_)
+      reservation.until = std::max(reservation.until, connections_due_);
   }
   connected_[peer] = router;
   for (auto& [shard, wait] : shards_) wait.pending.insert(peer);
@@ -55,6 +56,21 @@ void AwaitedRouters::reserve(ShardId shard, QueueId queue, const std::string& ro
                  reservation.has_role || has_role};
 }
 
+void AwaitedRouters::reserve(ShardId shard, const v1::QueueReservation& reservation) {
+  const QueueId queue{reservation.queue_id()};
+  if (reservation.claim_ms() == 0)
+    return reserve(shard, queue, reservation.router(), reservation.has_role());
+  reservations_.try_emplace({queue, reservation.router()}, shard,
+                            clock_.now + std::chrono::milliseconds(reservation.claim_ms()),
+                            reservation.has_role(), reservation.admits_standbys(),
+                            /*is_claim=*/true);
+}
+
+std::string AwaitedRouters::router_of(PeerId peer) const {
+  const auto found = connected_.find(peer);
+  return found == connected_.end() ? std::string() : found->second;
+}
+
 void AwaitedRouters::on_restored(PeerId peer, const std::function<bool(ShardId)>& covers) {
   const auto router = connected_.find(peer);
   if (router == connected_.end()) return;
@@ -85,14 +101,20 @@ void AwaitedRouters::move_to(ShardId shard, v1::DeliveryState& state) {
     moved.set_queue_id(entry.first.first.value);
     moved.set_router(entry.first.second);
     moved.set_has_role(entry.second.has_role);
+    moved.set_admits_standbys(entry.second.admits_standbys);
+    if (entry.second.is_claim) {
+      const auto left_ms = (entry.second.until - clock_.now) / std::chrono::milliseconds(1);
+      moved.set_claim_ms(static_cast<std::uint32_t>(std::max<std::int64_t>(left_ms, 1)));
+    }
     return true;
   });
 }
 
-bool AwaitedRouters::awaits(ShardId shard, QueueId queue, bool only_role) const {
+bool AwaitedRouters::awaits(ShardId shard, QueueId queue,
+                            const std::function<bool(const Reservation&)>& counts) const {
   for (auto at = reservations_.lower_bound({queue, ""});
        at != reservations_.end() && at->first.first == queue; ++at) {
-    if (at->second.has_role || !only_role) return true;
+    if (counts(at->second)) return true;
   }
   return shards_.contains(shard);
 }

@@ -15,7 +15,8 @@
 
 namespace segue::node {
 
-/// Knows which routers may still restore consumers that a failure inside the broker has removed.
+/// Knows which routers, or clients with a claim, may still restore consumers that a failure inside
+/// the broker has removed.
 /// Until they have, nobody else may take those consumers' roles (docs/decisions/0058).
 ///
 /// A shard that starts without its previous leader's consumers waits for all routers. If the node
@@ -44,9 +45,15 @@ class AwaitedRouters {
   /// Makes the shard wait for all routers.
   void await_all(ShardId shard);
   /// Makes the queue wait for `router`, which had a consumer on it. `has_role` is true for the
-  /// exclusive or single active consumer, and for the owner of message groups whose keys are
-  /// unknown.
+  /// exclusive or single active consumer.
   void reserve(ShardId shard, QueueId queue, const std::string& router, bool has_role);
+  /// Makes the queue wait for the router or claim that `reservation` names. A claim that is awaited
+  /// already keeps its deadline.
+  void reserve(ShardId shard, const v1::QueueReservation& reservation);
+  /// Ends the wait for the claim of `holder`.
+  void on_claimed(QueueId queue, const std::string& holder) {
+    has_ended_ |= reservations_.erase({queue, holder}) > 0;
+  }
   /// Records that the router has restored its consumers of the shards that `covers` accepts.
   void on_restored(PeerId peer, const std::function<bool(ShardId)>& covers);
   /// Ends the waits that are over. Returns true if any wait has ended since the previous call.
@@ -55,9 +62,24 @@ class AwaitedRouters {
   void move_to(ShardId shard, v1::DeliveryState& state);
 
   /// Returns true if a consumer that had a role on the queue may return.
-  bool awaits_role(ShardId shard, QueueId queue) const { return awaits(shard, queue, true); }
-  /// Returns true if any consumer of the queue may return.
-  bool awaits_consumer(ShardId shard, QueueId queue) const { return awaits(shard, queue, false); }
+  bool awaits_role(ShardId shard, QueueId queue) const {
+    return awaits(shard, queue, [](const Reservation& one) { return one.has_role; });
+  }
+  /// Returns true if a new consumer must wait, because it could take or refuse a returning one's
+  /// role.
+  bool defers_consumer(ShardId shard, QueueId queue, bool is_exclusive) const {
+    return awaits(shard, queue, [is_exclusive](const Reservation& one) {
+      return is_exclusive || (one.has_role && !one.admits_standbys);
+    });
+  }
+  /// Returns true while the wait from await_all() lasts.
+  bool awaits_all(ShardId shard) const { return shards_.contains(shard); }
+  /// Returns true if the queue waits for the router or the claim with this id.
+  bool is_reserved(QueueId queue, const std::string& id) const {
+    return reservations_.contains({queue, id});
+  }
+  /// Returns the id of the router, or an empty string if `peer` is not one.
+  std::string router_of(PeerId peer) const;
 
  private:
   struct ShardWait {
@@ -68,9 +90,12 @@ class AwaitedRouters {
     ShardId shard;
     TimePoint until;
     bool has_role = false;
+    bool admits_standbys = false;
+    bool is_claim = false;
   };
 
-  bool awaits(ShardId shard, QueueId queue, bool only_role) const;
+  bool awaits(ShardId shard, QueueId queue,
+              const std::function<bool(const Reservation&)>& counts) const;
   /// Returns true if a router that is not connected may be about to connect.
   bool expects_connection() const;
   /// Gives the router another kReservation for everything that waits for it.
@@ -82,7 +107,7 @@ class AwaitedRouters {
   std::set<PeerId> deferred_;                // a subset of `connected_`
   TimePoint connections_due_{};
   std::map<ShardId, ShardWait> shards_;
-  std::map<std::pair<QueueId, std::string>, Reservation> reservations_;  // by queue and router
+  std::map<std::pair<QueueId, std::string>, Reservation> reservations_;  // by queue and id
   bool has_ended_ = false;
 };
 

@@ -16,8 +16,6 @@ std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<Queu
     moved.set_router(static_cast<std::uint32_t>(peer - peers.begin()));
     consumer->save(moved, subscriptions_.now());
     subscriptions_.save_deadlines(*consumer, moved);
-    *moved.mutable_kept_keys() = queues_.kept_keys().keys_of(*consumer);
-    queues_.kept_keys().remove(*consumer, moved.kept_keys());
     const Queue* queue = consumer->candidate_of();
     moved.set_role_undecided(queue != nullptr && !queue->readers->is_decided);
   }
@@ -48,7 +46,6 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
     for (const std::uint64_t known : groups.sequences()) lane->messages.end_unkeyed({known, known});
   }
   Restored restored;
-  std::vector<std::pair<Consumer*, const v1::MovedConsumer*>> added;
   for (const v1::MovedConsumer& moved : state.consumers()) {
     Queue* queue = find_queue(shard, moved.terms().queue_id());
     if (queue == nullptr || moved.router() >= peers.size()) continue;
@@ -58,7 +55,6 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
                              ? *subscriptions_.find_for_gets(peer, moved.number(), *queue)
                              : subscriptions_.add(peer, moved.number(), *queue, moved.terms());
     consumer.restore(moved);
-    added.emplace_back(&consumer, &moved);
     // The active consumer comes first, so the others cannot take its role.
     if (consumer.candidate_of() != nullptr && !moved.handed_over() && !moved.role_undecided())
       queue->readers->is_decided = true;
@@ -71,9 +67,6 @@ void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
     consumer.stop();
     queue->drop_readers_if_unused();
   }
-  // These come last, because an unacknowledged delivery takes precedence over a kept key.
-  for (const auto& [consumer, moved] : added)
-    subscriptions_.keep_keys(*consumer, moved->kept_keys());
 }
 
 void ConsumerHandover::restore_unacked(Consumer& consumer, const v1::MovedConsumer& moved,

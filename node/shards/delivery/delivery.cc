@@ -101,7 +101,9 @@ Step Delivery::serve_lanes(Queue& queue) {
 
 void Delivery::look_ahead(Lane& lane, bool has_delivered) {
   if (has_delivered) {
-    shards_.of(lane).leader.propose_watermark(lane);
+    ShardLeader& leader = shards_.of(lane).leader;
+    leader.propose_watermark(lane);
+    leader.log_generation(lane);
     queues_.note_new_head(lane);
   }
   if (lane.has_waiting_readers()) read_ahead_.consider(lane);
@@ -228,7 +230,9 @@ Delivery::Open& Delivery::frame_of(Consumer& consumer) {
 
 void Delivery::send_frame(Open& open, bool continues) {
   const Consumer& consumer = *open.consumer;
-  DeliveryFrame::Built built = open.frame.take(consumer);
+  const bool is_reclaimable = !consumer.no_ack() && consumer.stream() == nullptr;
+  DeliveryFrame::Built built =
+      open.frame.take(consumer, is_reclaimable ? &shards_.of(*consumer.queue()).leader : nullptr);
   if (consumer.may_return_unsent()) {
     const bool is_blocked = !consumer.has_credit() && consumer.queue()->ready() > 0;
     built.delivery.set_has_backlog(continues || is_blocked);

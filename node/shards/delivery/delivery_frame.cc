@@ -1,5 +1,6 @@
 #include "node/shards/delivery/delivery_frame.h"
 
+#include <chrono>
 #include <utility>
 
 #include "common/messages/wire_write.h"
@@ -10,7 +11,14 @@ namespace segue::node {
 
 void DeliveryFrame::add(std::uint64_t first_number, const LaneMessages& messages,
                         const MessageRun& run) {
-  if (builder_.empty()) first_number_ = first_number;
+  const Position position{messages.id(), run.first};
+  if (builder_.empty()) {
+    first_number_ = first_number;
+    first_ = position;
+  } else if (position != next_) {
+    jumps_.insert(jumps_.end(), {builder_.count(), messages.id().value, run.first.value});
+  }
+  next_ = {messages.id(), run.first.next(run.count)};
   if (messages.redeliveries().any_redelivered(run)) {
     for (std::uint32_t i = 0; i < run.count; ++i) {
       const std::uint32_t at = builder_.count() + i;
@@ -49,7 +57,7 @@ void DeliveryFrame::add_keys(const KeySource& source, const MessageRun& run) {
     keys_.push_back(source.hash(run.batch->header(run.begin + i)));
 }
 
-DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer) {
+DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer, const ShardLeader* leader) {
   MessageBatchBuilder::Built messages = builder_.take();
   Built built;
   using Raw = v1::RawDeliveryBatch;
@@ -94,6 +102,15 @@ DeliveryFrame::Built DeliveryFrame::take(const Consumer& consumer) {
   suspects_count_ = 0;
   for (const std::uint64_t key : keys_) built.delivery.add_keys(key);
   keys_.clear();
+  if (leader != nullptr) {
+    constexpr Duration kMaxUsualCommitWait = std::chrono::milliseconds(200);
+    built.delivery.set_lane(first_.first.value);
+    built.delivery.set_first_sequence(first_.second.value);
+    for (const std::uint64_t value : jumps_) built.delivery.add_jumps(value);
+    built.delivery.set_generation(leader->generation());
+    built.delivery.set_commits_stall(leader->commit_wait() > kMaxUsualCommitWait);
+  }
+  jumps_.clear();
   built.delivery.set_consumer(consumer.number());
   built.delivery.set_first_number(first_number_);
   built.delivery.set_count(messages.count);

@@ -1,12 +1,14 @@
 #pragma once
 
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "common/messages/key_source.h"
 #include "common/messages/message_batch.h"
 #include "node/queues/consumer/consumer.h"
 #include "node/queues/lane_messages.h"
+#include "node/shards/shard_leader.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::node {
@@ -32,11 +34,16 @@ class DeliveryFrame {
     v1::NodeDelivery delivery;
     std::vector<SharedBytes> bodies;
   };
-  Built take(const Consumer& consumer);
+  /// `leader` is null if no router will reclaim the messages, because they need no settle.
+  Built take(const Consumer& consumer, const ShardLeader* leader);
 
  private:
   MessageBatchBuilder builder_{MessageBatchBuilder::Reader::kConsumer};
   std::uint64_t first_number_ = 0;
+  using Position = std::pair<QueueId, Sequence>;
+  Position first_;
+  Position next_;                     // of a message that would follow the last one
+  std::vector<std::uint64_t> jumps_;  // see v1::NodeDelivery
   // Each message's redelivered flag and delivery count. A vector stays empty while all its values
   // would be false or 0.
   std::vector<bool> redelivered_;

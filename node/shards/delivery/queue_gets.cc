@@ -46,8 +46,7 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, Queue& queue,
 }
 
 Step QueueGets::serve(Queue& queue) {
-  if (queue.pending_requeues > 0 || queue.awaits_index() ||
-      subscriptions_.awaits_group_owners(queue))
+  if (queue.pending_requeues > 0 || queue.awaits_index() || subscriptions_.awaits_holders(queue))
     return Step::kRetryLater;
   std::size_t passes = 0;
   for (std::size_t index = 0; queue.readers && index < queue.readers->gets.size();) {
@@ -115,10 +114,12 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
   if (run.count > 0) {
     LaneMessages& messages = lane.messages;
     const std::uint64_t number = consumer.deliver(messages.id(), run, !get.no_ack, clock_.now);
+    ShardLeader& leader = shards_.of(lane).leader;
+    leader.log_generation(lane);
     DeliveryFrame frame;
     frame.add(number, messages, run);
     if (!get.no_ack && lane.groups) frame.add_keys(*lane.queue_settings().key_source, run);
-    DeliveryFrame::Built built = frame.take(consumer);
+    DeliveryFrame::Built built = frame.take(consumer, get.no_ack ? nullptr : &leader);
     if (starts_large(run)) {
       consumer.claim()->spend(run.body_bytes());
       consumer.claim()->pay_for(built.delivery);

@@ -140,9 +140,12 @@ v1::DeliveryState ShardGate::stop(ShardId shard, const std::vector<Queue*>& queu
   }
   v1::DeliveryState state;
   const std::vector<PeerId> peers = handover_.take(shard, queues, state);
-  subscriptions_.awaited().move_to(shard, state);  // includes the waits that take() has added
+  subscriptions_.awaited().move_to(shard, state);
+  subscriptions_.recovery().move_to(shard, state);
   for (const PeerId peer : peers) {
     v1::MovedRouter& router = *state.add_routers();
+    // Without an id, the next leader makes these consumers absent again.
+    if (peer == Consumer::kAbsentPeer) continue;
     router.set_id(routers_[peer].id);
     router.set_incarnation(routers_[peer].incarnation);
     router.set_link_id(origin_of({shard, peer}));
@@ -156,10 +159,8 @@ v1::DeliveryState ShardGate::stop(ShardId shard, const std::vector<Queue*>& queu
 }
 
 void ShardGate::restore(ShardId shard, const v1::DeliveryState& state) {
-  for (const v1::QueueReservation& moved : state.reservations()) {
-    subscriptions_.awaited().reserve(shard, QueueId{moved.queue_id()}, moved.router(),
-                                     moved.has_role());
-  }
+  for (const v1::QueueReservation& moved : state.reservations())
+    subscriptions_.awaited().reserve(shard, moved);
   std::vector<PeerId> peers;
   for (const v1::MovedRouter& moved : state.routers()) {
     const auto found = std::find_if(routers_.begin(), routers_.end(), [&](const auto& router) {
@@ -189,6 +190,7 @@ void ShardGate::serve(ShardId shard, const v1::DeliveryState* state) {
     report_resumed.set_report_resumed(true);
     for (const auto& [peer, router] : routers_) output_.consumer_event(peer, report_resumed);
   }
+  if (subscriptions_.awaited().awaits_all(shard)) subscriptions_.recovery().begin(shard, state);
   if (state != nullptr) restore(shard, *state);
   auto waiting = joins_.lower_bound({shard, PeerId{0}});
   for (; waiting != joins_.end() && waiting->first.first == shard;

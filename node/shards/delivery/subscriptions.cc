@@ -14,6 +14,7 @@
 #include "common/proto_helpers/error_cause.h"
 #include "common/text/number_format.h"
 #include "node/base/status_error.h"
+#include "node/shards/delivery/reclaim.h"
 #include "node/shards/delivery/stream_reader.h"
 
 namespace segue::node {
@@ -46,6 +47,16 @@ Status restarted_empty(const Queue& queue) {
 std::uint64_t head_version(Queue& queue) {
   const LaneMessages& messages = queue.front_lane().messages;
   return messages.id().value + messages.window().end().value - messages.ready();
+}
+
+bool is_new_reader(const Queue& queue, const v1::Subscribe& terms) {
+  const std::string& reader = terms.stream().reader();
+  return !reader.empty() && !queue.positions->contains(reader);
+}
+
+/// Returns the Holder.id of a consumer without claims. That of a claim differs by its NUL byte.
+std::string holder_id(const std::string& router, std::uint64_t number) {
+  return fmt::format("{} {}", router, number);
 }
 
 template <typename Event>
@@ -116,35 +127,41 @@ CreditClaim& Subscriptions::claim_for_gets(Consumer& consumer, const Queue& queu
 
 void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) {
   if (deferred_.handle_command(peer, command)) return;
-  if (must_wait(command)) return deferred_.add(peer, command);
+  if (must_wait(peer, command)) return deferred_.add(peer, command);
   handle_command(peer, command);
 }
 
-bool Subscriptions::must_wait(const v1::ConsumerCommand& command) {
+bool Subscriptions::must_wait(PeerId peer, const v1::ConsumerCommand& command) {
   const v1::Subscribe& terms = command.subscribe();
-  if (!command.has_subscribe() || terms.subscribed_ms() > 0 || terms.displace()) return false;
-  const Queue* queue = queues_.find_queue(QueueId{terms.queue_id()});
+  const Queue* queue =
+      command.has_subscribe() ? queues_.find_queue(QueueId{terms.queue_id()}) : nullptr;
   if (queue == nullptr) return false;
-  const ShardId shard = queue->messages.shard();
-  return terms.exclusive() ? awaited_.awaits_consumer(shard, queue->messages.id())
-                           : awaited_.awaits_role(shard, queue->messages.id());
+  // If a value were acknowledged before the index is rebuilt, an older one could take its place.
+  if (terms.has_reclaim() && queue->awaits_holders && queue->awaits_index()) return true;
+  if (terms.subscribed_ms() > 0 || terms.displace() ||
+      terms.receiver() != v1::Subscribe::RECEIVER_CONSUMER)
+    return false;
+  return awaited_.defers_consumer(queue->messages.shard(), queue->messages.id(),
+                                  terms.exclusive()) &&
+         !find_former(peer, command.consumer(), terms);
 }
 
 void Subscriptions::end_waits() {
-  if (!awaited_.end_waits()) return;
-  remove_absent_owners([this](const AbsentOwner& owner) {
-    return !awaited_.awaits_consumer(owner.placeholder->shard(), owner.placeholder->queue_id());
+  if (!awaited_.end_waits() && recovery_.empty()) return;
+  end_absent([this](const Consumer& consumer) {
+    const v1::Holder& holder = *consumer.holder();
+    return !awaited_.is_reserved(consumer.queue_id(),
+                                 consumer.announced_claims() ? holder.id() : holder.router());
   });
   for (const QueueId id : std::exchange(undecided_, {})) {
     Queue* const queue = queues_.find_queue(id);
-    if (queue == nullptr) continue;
-    queues_.note_length(*queue);
-    if (!queue->readers) continue;
-    offer_active(*queue);
-    queues_.wake(*queue);
+    if (queue != nullptr && queue->readers) offer_active(*queue);
   }
-  const auto may_proceed = [this](PeerId, const auto& subscribe) { return !must_wait(subscribe); };
+  const auto may_proceed = [this](PeerId peer, const v1::ConsumerCommand& subscribe) {
+    return !must_wait(peer, subscribe);
+  };
   for (const auto& [peer, command] : deferred_.take(may_proceed)) handle_command(peer, command);
+  recovery_.end_waits(awaited_);
 }
 
 DeferredSubscriptions::Commands Subscriptions::extract_deferred(ShardId shard) {
@@ -157,7 +174,6 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
   if (command.kind_case() == v1::ConsumerCommand::kSubscribe) {
     return subscribe(peer, command.consumer(), command.subscribe());
   }
-  if (command.has_keep_keys()) return on_keep_keys(peer, command.consumer(), command.keep_keys());
   // Ignore a command that raced with the consumer's cancellation.
   Consumer* consumer = find(peer, command.consumer());
   if (consumer == nullptr) return;
@@ -175,9 +191,6 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
       return after_change(*consumer);
     case v1::ConsumerCommand::kForwarded:
       return consumer->forwarded(command.forwarded());
-    case v1::ConsumerCommand::kReleaseKeys:
-      release_keys(*consumer, command.release_keys().keys());
-      return after_change(*consumer);
     default:
       return;
   }
@@ -227,7 +240,7 @@ std::string_view Subscriptions::position_shortage(const Queue& stream) const {
   return "its virtual host has used up its share of the node's memory_limit";
 }
 
-void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms) {
+void Subscriptions::subscribe(PeerId peer, std::uint64_t number, v1::Subscribe terms) {
   if (number == 0) {
     return refuse(peer, number, "",
                   Status(Code::kNotAllowed, "subscribe: consumer number 0 is not allowed"));
@@ -241,53 +254,47 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
                    "subscribe: no queue with id {} on this node; it was deleted or never declared",
                    terms.queue_id())));
   }
-  if (find(peer, number) != nullptr) {
+  const bool for_gets = terms.receiver() == v1::Subscribe::RECEIVER_GETS;
+  // A get may have overtaken a Subscribe that had to wait.
+  if (const Consumer* used = find(peer, number);
+      used != nullptr &&
+      !(for_gets && used->for_gets() && used->queue_id() == queue->messages.id())) {
     return refuse(
         peer, number, "",
         Status(Code::kNotAllowed, fmt::format("subscribe: consumer {} is in use", number)));
   }
-  // FenceKeeper has already decided about a consumer with a fence.
-  if (terms.displace() && !terms.has_fence() &&
-      displacements_.is_outdated(queue->messages.shard(), queue->messages.id(),
-                                 terms.subscribed_ms())) {
+  const std::shared_ptr<Consumer> former = find_former(peer, number, terms);
+  if (former && former->holder()->attempt() > terms.holder().attempt())
     return refuse(peer, number, queue->display_name(), displaced_from(*queue));
+  if (former && !former->is_absent()) {
+    // The client has noticed the failure of its router before this node.
+    refuse(former->peer(), former->number(), queue->display_name(), displaced_from(*queue));
+    set_aside(*former, "");
   }
-  if (terms.transient_id() != 0 && !queue->messages.durable() &&
-      terms.transient_id() != shards_.of(*queue).transient_id) {
-    return refuse(peer, number, queue->display_name(), restarted_empty(*queue));
+  if (former && former->holder()->attempt() < terms.holder().attempt()) {
+    terms.set_subscribed_ms(former->subscribed_ms() > 0 ? former->subscribed_ms() : clock_.wall_ms);
+    terms.set_activated_ms(former->activated_ms());
   }
-  if (std::string refusal = refusal_of(*queue, terms); !refusal.empty()) {
-    return refuse(peer, number, queue->display_name(),
-                  with_cause(Status(Code::kAccessRefused, std::move(refusal)),
-                             Cause::EXCLUSIVE_CONSUMER, {"queue " + queue->display_name()}));
+  if (terms.receiver() != v1::Subscribe::RECEIVER_CONSUMER) {
+    const std::shared_ptr<Consumer> consumer =
+        find_for_gets(peer, number, *queue)->shared_from_this();
+    consumer->set_get_session(terms.session());
+    if (!for_gets) {
+      consumer->subscribe(*queue, terms);
+      consumer->stop();
+    }
+    reclaim(*consumer, former.get(), terms);
+    return after_change(*consumer);
   }
-  if (!has_memory_for_consumer(*queue, terms)) {
-    return refuse(
-        peer, number, queue->display_name(),
-        Status(Code::kResourceError,
-               fmt::format("the node of queue {} has no memory for more consumers; cancel some "
-                           "or raise its memory_limit",
-                           queue->display_name())));
-  }
-  const std::string& reader = terms.stream().reader();
-  const bool is_new_reader = !reader.empty() && !queue->positions->contains(reader);
-  // A reader that resubscribes after a failover was admitted before, but its name may be lost.
-  const std::string_view shortage =
-      is_new_reader && terms.subscribed_ms() == 0 ? position_shortage(*queue) : "";
-  if (!shortage.empty()) {
-    return refuse(
-        peer, number, queue->display_name(),
-        Status(Code::kPreconditionFailed,
-               fmt::format("stream {} has {} and no room for another: {}; reuse a consumer "
-                           "tag, run `segue position delete`, or delete a stream",
-                           queue->display_name(),
-                           counted(queue->positions->size(), "stored position"), shortage)));
-  }
-  if (terms.displace()) displace_consumers(*queue);
+  if (!admit(peer, number, *queue, terms)) return;
+  const bool is_new = is_new_reader(*queue, terms);
+  if (terms.displace()) displace_consumers(*queue, former.get());
   Consumer& consumer = add(peer, number, *queue, terms);
-  if (is_new_reader && consumer.stream() != nullptr && !consumer.stream()->search_end) {
+  reclaim(consumer, former.get(), terms);
+  if (is_new && consumer.stream() != nullptr && !consumer.stream()->search_end) {
     consumer.stream()->stored = consumer.stream()->next;
-    shards_.of(*queue).leader.store_position(*queue, reader, consumer.stream()->stored);
+    shards_.of(*queue).leader.store_position(*queue, terms.stream().reader(),
+                                             consumer.stream()->stored);
   }
   if (queue->auto_delete) shards_.of(*queue).leader.note_consumer(*queue);
   if (consumer.candidate_of() != nullptr) {
@@ -301,14 +308,54 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
   queues_.wake(*queue);
 }
 
-void Subscriptions::displace_consumers(Queue& queue) {
+bool Subscriptions::admit(PeerId peer, std::uint64_t number, Queue& queue,
+                          const v1::Subscribe& terms) {
+  const auto deny = [&](const Status& error) {
+    refuse(peer, number, queue.display_name(), error);
+    return false;
+  };
+  // FenceKeeper has already decided about a consumer with a fence.
+  if (terms.displace() && !terms.has_fence() &&
+      displacements_.is_outdated(queue.messages.shard(), queue.messages.id(),
+                                 terms.subscribed_ms())) {
+    return deny(displaced_from(queue));
+  }
+  if (terms.transient_id() != 0 && !queue.messages.durable() &&
+      terms.transient_id() != shards_.of(queue).transient_id) {
+    return deny(restarted_empty(queue));
+  }
+  if (std::string refusal = refusal_of(queue, terms); !refusal.empty()) {
+    return deny(with_cause(Status(Code::kAccessRefused, std::move(refusal)),
+                           Cause::EXCLUSIVE_CONSUMER, {"queue " + queue.display_name()}));
+  }
+  if (!has_memory_for_consumer(queue, terms)) {
+    return deny(
+        Status(Code::kResourceError,
+               fmt::format("the node of queue {} has no memory for more consumers; cancel some "
+                           "or raise its memory_limit",
+                           queue.display_name())));
+  }
+  // A reader that resubscribes after a failover was admitted before, but its name may be lost.
+  const std::string_view shortage =
+      is_new_reader(queue, terms) && terms.subscribed_ms() == 0 ? position_shortage(queue) : "";
+  if (!shortage.empty()) {
+    return deny(Status(Code::kPreconditionFailed,
+                       fmt::format("stream {} has {} and no room for another: {}; reuse a consumer "
+                                   "tag, run `segue position delete`, or delete a stream",
+                                   queue.display_name(),
+                                   counted(queue.positions->size(), "stored position"), shortage)));
+  }
+  return true;
+}
+
+void Subscriptions::displace_consumers(Queue& queue, const Consumer* former) {
   while (queue.has_consumers()) {
     const auto consumer = queue.readers->consumers.begin()->second->shared_from_this();
     refuse(consumer->peer(), consumer->number(), queue.display_name(), displaced_from(queue));
     interrupt(*consumer);
   }
-  remove_absent_owners([&](const AbsentOwner& owner) {
-    return owner.placeholder->queue_id() == queue.messages.id();
+  end_absent([&](const Consumer& consumer) {
+    return consumer.queue_id() == queue.messages.id() && &consumer != former;
   });
 }
 
@@ -329,6 +376,7 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, Queue& queue,
   auto& consumer = peer_of(peer).consumers[number];
   consumer = std::make_shared<Consumer>(peer, number, queue.messages.id(), queue.messages.shard());
   consumer->subscribe(queue, terms);
+  if (terms.has_holder()) holders_[{queue.messages.id(), terms.holder().id()}] = consumer;
   if (queue.settings.kind.is_stream()) consumer->read_stream(open_cursor(queue, terms.stream()));
   if (terms.exclusive()) exclusively_consumed_.insert(queue.settings.public_id);
   if (terms.window_bytes() > 0) {
@@ -401,13 +449,14 @@ void Subscriptions::after_change(Consumer& consumer) {
   if (Queue* queue = consumer.queue()) {
     if (consumer.candidate_of() != nullptr) return offer_active(*queue);
     offer(*queue, consumer);
-  } else if (consumer.stopped() && !consumer.queue_gone() && !holds_messages(consumer)) {
+  } else if (consumer.stopped() && !consumer.queue_gone() && !consumer.is_absent() &&
+             consumer.unacked().empty()) {
     forget(consumer);
   }
 }
 
 void Subscriptions::forget(Consumer& consumer) {
-  release_keys(consumer, queues_.kept_keys().keys_of(consumer));
+  unlist_holder(consumer);
   remove_candidate(consumer);
   const auto peer = peers_.find(consumer.peer());
   if (peer == peers_.end()) return;
@@ -469,7 +518,6 @@ void Subscriptions::restart_deadlines(Consumer& consumer) {
 
 void Subscriptions::on_tick() {
   end_waits();
-  expire_kept_keys();
   if (!retimed_.empty()) {
     for (const auto& [id, peer] : peers_) {
       for (const auto& [number, consumer] : peer.consumers) restart_deadlines(*consumer);
@@ -625,6 +673,7 @@ void Subscriptions::remove_candidate(Consumer& consumer) {
 
 void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms) {
   const std::shared_ptr<Consumer> kept = consumer.shared_from_this();
+  if (terms.awaits_claim() && consumer.announced_claims()) return set_aside(consumer, "");
   leave_queue(consumer, terms.interrupted());
   consumer.stop();
   if (terms.has_unsent_after()) count_deliveries(consumer, terms.unsent_after());
@@ -637,7 +686,7 @@ void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms
                 terms.has_crash() ? std::optional(terms.crash()) : std::nullopt);
   }
   if (terms.hand_over()) remove_candidate(consumer);
-  if (terms.requeue() || !holds_messages(consumer)) forget(consumer);
+  if (terms.requeue() || consumer.unacked().empty()) forget(consumer);
 }
 
 void Subscriptions::on_peer_lost(PeerId peer) {
@@ -658,19 +707,7 @@ std::map<std::uint64_t, std::shared_ptr<Consumer>> Subscriptions::consumers_of(
 
 void Subscriptions::interrupt(PeerId peer, std::optional<ShardId> shard,
                               const std::string& router) {
-  for (const auto& [number, consumer] : consumers_of(peer, shard)) {
-    if (const Queue* queue = queues_.find_queue(consumer->queue_id());
-        queue != nullptr && !router.empty()) {
-      // A cancelled consumer and a session's gets can own groups too.
-      if (queue->settings.kind.has_groups() && holds_messages(*consumer))
-        add_absent_owner(*consumer, router);
-      if (consumer->queue() != nullptr) {
-        awaited_.reserve(consumer->shard(), queue->messages.id(), router,
-                         consumer->exclusive() || queue->readers->active == consumer.get());
-      }
-    }
-    interrupt(*consumer);
-  }
+  for (const auto& [number, consumer] : consumers_of(peer, shard)) set_aside(*consumer, router);
 }
 
 void Subscriptions::interrupt(Consumer& consumer) {
@@ -695,6 +732,16 @@ void Subscriptions::resume(PeerId peer, ShardId shard) {
     consumer->resume();
     // The router ignores what this node reports before the router has joined the shard.
     if (consumer->activated_ms() > 0) report_subscribed(*consumer);
+    if (const Lane* lane = consumer->unacked().empty()
+                               ? nullptr
+                               : queues_.find(consumer->unacked().first_queue())) {
+      ShardLeader& leader = shards_.of(*lane).leader;
+      leader.log_generation(*lane);
+      v1::ConsumerEvent event;
+      event.set_consumer(number);
+      event.set_generation(leader.generation());
+      output_.consumer_event(peer, std::move(event));
+    }
     report_revoked(*consumer, consumer->cancelled(), v1::REVOKE_REASON_CANCELLED);
     if (!consumer->stopped()) after_change(*consumer);
   }
@@ -702,17 +749,12 @@ void Subscriptions::resume(PeerId peer, ShardId shard) {
 
 std::vector<std::shared_ptr<Consumer>> Subscriptions::extract(ShardId shard) {
   displacements_.forget(shard);
-  // The next leader does not learn the keys of absent owners, so their entire queues must wait.
-  remove_absent_owners([&](const AbsentOwner& owner) {
-    if (owner.placeholder->shard() != shard) return false;
-    awaited_.reserve(shard, owner.placeholder->queue_id(), owner.router, /*has_role=*/true);
-    return true;
-  });
   std::vector<std::shared_ptr<Consumer>> all;
   for (auto& [id, peer] : peers_) {
     for (const auto& [number, consumer] : consumers_of(id, shard)) {
       if (consumer->queue_gone()) continue;
       consumer->end_wait();
+      unlist_holder(*consumer);
       all.push_back(consumer);
       peer.consumers.erase(number);
     }
@@ -732,7 +774,7 @@ void Subscriptions::end_consumers_of(Queue& queue) {
   queue.readers->clear_candidates();
   for (const auto& [key, consumer] : queue.readers->consumers) {
     Peer& peer = peer_of(key.first);
-    release_keys(*consumer, queues_.kept_keys().keys_of(*consumer));
+    unlist_holder(*consumer);
     consumer->on_queue_deleted();
     refuse(key.first, key.second, queue.display_name(),
            Status(Code::kNotFound, "queue " + queue.display_name() + " was deleted"));
@@ -749,93 +791,94 @@ void Subscriptions::end_consumers_of(Queue& queue) {
   queue.readers.reset();
 }
 
-// ---- Message groups after a failure
+// ---- Absent consumers
 
-bool Subscriptions::awaits_group_owners(const Queue& queue) {
-  const QueueId id = queue.messages.id();
-  if (!queue.settings.kind.has_groups() || !awaited_.awaits_role(queue.messages.shard(), id))
-    return false;
-  if (queue.has_consumers() && queue.readers->consumers.begin()->second->displaces()) return false;
-  undecided_.insert(id);
-  return true;
-}
-
-void Subscriptions::add_absent_owner(const Consumer& consumer, const std::string& router) {
-  KeptKeys::Keys keys = queues_.kept_keys().keys_of(consumer);
-  for (const auto& [number, run] : consumer.unacked().by_number()) {
-    const Lane* const lane = queues_.find(run.queue);
-    for (std::uint32_t i = 0; lane != nullptr && lane->groups && i < run.count; ++i) {
-      const MessageGroups::Key key = lane->groups->key_at(run.first.next(i));
-      if (key != MessageGroups::kNoGroup && (keys.empty() || key != *keys.rbegin())) keys.Add(key);
-    }
+void Subscriptions::set_aside(Consumer& consumer, const std::string& router) {
+  const QueueId id = consumer.queue_id();
+  const Queue* const queue = queues_.find_queue(id);
+  if (queue == nullptr || consumer.queue_gone()) return interrupt(consumer);
+  const bool is_exclusive = consumer.queue() != nullptr && consumer.exclusive();
+  const bool is_candidate = consumer.candidate_of() != nullptr;
+  const bool has_role = is_exclusive || (is_candidate && queue->readers->active == &consumer);
+  const bool has_messages = !consumer.unacked().empty() && consumer.stream() == nullptr;
+  // A consumer that was absent before its shard moved has its reservation already.
+  const bool awaits_claim =
+      consumer.announced_claims() && (has_messages || is_exclusive || is_candidate ||
+                                      awaited_.is_reserved(id, consumer.holder()->id()));
+  if (awaits_claim) {
+    v1::QueueReservation reservation;
+    reservation.set_queue_id(id.value);
+    reservation.set_router(consumer.holder()->id());
+    reservation.set_has_role(has_role);
+    reservation.set_admits_standbys(!is_exclusive);
+    reservation.set_claim_ms(std::max(consumer.holder()->grace_ms(), 1U));
+    awaited_.reserve(consumer.shard(), reservation);
+  } else if (!router.empty() && (consumer.queue() != nullptr || has_messages)) {
+    awaited_.reserve(consumer.shard(), id, router, has_role && consumer.queue() != nullptr);
   }
-  absent_owners_.push_back(
-      {router, std::make_shared<Consumer>(PeerId(), ++last_placeholder_, consumer.queue_id(),
-                                          consumer.shard())});
-  keep_keys(*absent_owners_.back().placeholder, keys);
-  awaited_.reserve(consumer.shard(), consumer.queue_id(), router, /*has_role=*/false);
-}
-
-void Subscriptions::remove_absent_owners(const std::function<bool(const AbsentOwner&)>& is_done) {
-  std::erase_if(absent_owners_, [&](const AbsentOwner& owner) {
-    if (!is_done(owner)) return false;
-    release_keys(*owner.placeholder, queues_.kept_keys().keys_of(*owner.placeholder));
-    return true;
-  });
-}
-
-bool Subscriptions::holds_messages(const Consumer& consumer) const {
-  return !consumer.unacked().empty() || queues_.kept_keys().has_keys(consumer);
-}
-
-void Subscriptions::on_keep_keys(PeerId peer, std::uint64_t number, const v1::KeepKeys& keep) {
-  Queue* queue = queues_.find_queue(QueueId{keep.queue_id()});
-  if (queue == nullptr || !queue->defined || queue->deleting) return;
-  Consumer* consumer = find(peer, number);
-  if (consumer == nullptr) {
-    consumer = find_for_gets(peer, number, *queue);
-    if (!keep.for_gets()) {
-      v1::Subscribe terms;
-      terms.set_ack_timeout_ms(keep.ack_timeout_ms());
-      consumer->subscribe(*queue, terms);
-      consumer->stop();
-    }
+  if (consumer.holder() == nullptr && !router.empty()) {
+    v1::Holder holder;
+    holder.set_id(holder_id(router, consumer.number()));
+    holder.set_router(router);
+    consumer.set_holder(holder);
   }
-  if (!consumer->queue_gone()) keep_keys(*consumer, keep.keys());
+  if (consumer.holder() == nullptr) return interrupt(consumer);
+  const std::shared_ptr<Consumer> earlier =
+      std::exchange(holders_[{id, consumer.holder()->id()}], consumer.weak_from_this()).lock();
+  // A router that has restarted uses its consumer numbers again.
+  if (earlier && earlier.get() != &consumer && earlier->is_absent()) interrupt(*earlier);
+  if (!awaits_claim && !has_messages) return interrupt(consumer);
+  leave_queue(consumer, /*interrupted=*/true);
+  remove_candidate(consumer);
+  peer_of(consumer.peer()).consumers.erase(consumer.number());
+  consumer.make_absent(++last_absent_number_);
+  peer_of(Consumer::kAbsentPeer).consumers[consumer.number()] = consumer.shared_from_this();
 }
 
-void Subscriptions::keep_keys(Consumer& consumer, const KeptKeys::Keys& keys) {
-  queues_.kept_keys().add(consumer, keys, clock_.now);
-  reassign_groups(consumer, keys);
+std::shared_ptr<Consumer> Subscriptions::find_former(PeerId peer, std::uint64_t number,
+                                                     const v1::Subscribe& terms) const {
+  if (holders_.empty()) return nullptr;
+  const auto found = holders_.find(
+      {QueueId{terms.queue_id()},
+       terms.has_holder() ? terms.holder().id() : holder_id(awaited_.router_of(peer), number)});
+  return found == holders_.end() ? nullptr : found->second.lock();
 }
 
-void Subscriptions::release_keys(const Consumer& consumer, const KeptKeys::Keys& keys) {
-  queues_.kept_keys().remove(consumer, keys);
-  reassign_groups(consumer, keys);
-}
-
-void Subscriptions::reassign_groups(const Consumer& consumer, const KeptKeys::Keys& keys) {
-  Queue* queue = keys.empty() ? nullptr : queues_.find_queue(consumer.queue_id());
-  if (queue == nullptr) return;
-  queue->each_lane([&](Lane& lane) {
-    if (!lane.groups) return;
-    for (const std::uint64_t key : keys) lane.groups->on_kept_changed(key);
-  });
-  queues_.wake(*queue);
-}
-
-void Subscriptions::expire_kept_keys() {
-  const KeptKeys::Holders& holders = queues_.kept_keys().holders();
-  for (auto next = holders.begin(); next != holders.end();) {
-    const KeptKeys::Holder& holder = (next++)->second;
-    Consumer& consumer = *holder.consumer;
-    const Queue* queue = queues_.find_queue(consumer.queue_id());
-    if (queue == nullptr) continue;
-    const Duration timeout = consumer.ack_timeout(queue->settings.consumer_timeout);
-    if (timeout == Duration::zero() || clock_.now - holder.since < timeout) continue;
-    release_keys(consumer, queues_.kept_keys().keys_of(consumer));
-    after_change(consumer);
+void Subscriptions::reclaim(Consumer& consumer, Consumer* former, const v1::Subscribe& terms) {
+  consumer.continue_after(terms.delivered());
+  if (terms.has_holder()) {
+    holders_[{consumer.queue_id(), terms.holder().id()}] = consumer.weak_from_this();
+    awaited_.on_claimed(consumer.queue_id(), terms.holder().id());
   }
+  if (terms.has_reclaim()) {
+    v1::ConsumerEvent event;
+    event.set_consumer(consumer.number());
+    *event.mutable_reclaimed() =
+        Reclaim(queues_, shards_.at(consumer.shard()), disk_, consumer, terms, clock_.now)
+            .run(former);
+    output_.consumer_event(consumer.peer(), std::move(event));
+    report_revoked(consumer, consumer.cancelled(), v1::REVOKE_REASON_CANCELLED);
+    for (const Unacked::Numbered& part : consumer.unacked().find({1, consumer.next_number()}))
+      lease(consumer, *queues_.find(part.queue), part.numbers);
+  }
+  if (former == nullptr) return;
+  interrupt(*former);
+  // Until the other deliveries are requeued, their groups may still name the new consumer as owner.
+  if (!former->tasks().empty())
+    add_task(*former, [owner = consumer.shared_from_this()](std::size_t&) { return Step::kDone; });
+}
+
+void Subscriptions::end_absent(const std::function<bool(const Consumer&)>& is_done) {
+  if (!peers_.contains(Consumer::kAbsentPeer)) return;
+  for (const auto& [number, consumer] : consumers_of(Consumer::kAbsentPeer, std::nullopt)) {
+    if (is_done(*consumer)) interrupt(*consumer);
+  }
+}
+
+void Subscriptions::unlist_holder(const Consumer& consumer) {
+  if (consumer.holder() == nullptr) return;
+  const auto found = holders_.find({consumer.queue_id(), consumer.holder()->id()});
+  if (found != holders_.end() && found->second.lock().get() == &consumer) holders_.erase(found);
 }
 
 // ---- Requeueing of unsettled messages

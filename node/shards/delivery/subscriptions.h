@@ -26,6 +26,7 @@
 #include "node/shards/delivery/deferred_subscriptions.h"
 #include "node/shards/delivery/delivery_rates.h"
 #include "node/shards/delivery/displacement_order.h"
+#include "node/shards/delivery/recovered_lanes.h"
 #include "node/shards/delivery/timeout_history.h"
 #include "node/shards/retention/auto_delete.h"
 #include "node/shards/retention/unused_queues.h"
@@ -34,17 +35,20 @@
 
 namespace segue::node {
 
-/// Manages the consumers of all peers: subscription, credit and cancellation. Requeues a peer's
-/// unsettled messages when it disconnects. Reactor thread only.
+/// Manages the consumers of all peers: subscription, credit and cancellation. A consumer that a
+/// failure separates from its router becomes absent: it keeps its deliveries until its holder
+/// returns or its reservation ends. Reactor thread only.
 class Subscriptions {
  public:
   /// `routers` is the number of routers that may restore consumers after a restart. The references
   /// must outlive this object.
-  Subscriptions(std::size_t routers, QueueTable& queues, ShardTable& shards, PeerOutput& output,
-                DeliveryCredit& credit, AutoDelete& auto_delete, UnusedQueues& unused,
-                DeliveryRates& rates, IncrementalTaskQueue& tasks, const MemoryBudget& memory,
-                const LoopTime& clock, Logger& log)
-      : queues_(queues),
+  Subscriptions(std::size_t routers, const storage::MessageStore& disk, QueueTable& queues,
+                ShardTable& shards, PeerOutput& output, DeliveryCredit& credit,
+                AutoDelete& auto_delete, UnusedQueues& unused, DeliveryRates& rates,
+                IncrementalTaskQueue& tasks, const MemoryBudget& memory, const LoopTime& clock,
+                Logger& log)
+      : disk_(disk),
+        queues_(queues),
         shards_(shards),
         output_(output),
         credit_(credit),
@@ -55,26 +59,26 @@ class Subscriptions {
         memory_(memory),
         clock_(clock),
         log_(log),
-        awaited_(routers, clock) {}
+        awaited_(routers, clock),
+        recovery_(queues, shards, clock) {}
 
   /// Postpones a new subscription while it could displace a consumer that awaited() expects back.
   void on_command(PeerId peer, const v1::ConsumerCommand& command);
   AwaitedRouters& awaited() { return awaited_; }
+  RecoveredLanes& recovery() { return recovery_; }
   /// Returns the queues that have accepted an exclusive consumer since the previous call.
   std::set<QueueId> take_exclusively_consumed() { return std::exchange(exclusively_consumed_, {}); }
-  /// Continues with the subscriptions, single active consumers and groups whose wait is over.
+  /// Continues with the subscriptions, single active consumers and queues whose wait is over, and
+  /// requeues the deliveries of the absent consumers that nobody has reclaimed.
   void end_waits();
-  /// Returns true if the queue must deliver nothing, because unknown owners of its message groups
-  /// may return. end_waits() then wakes the queue, and has its length checked.
-  bool awaits_group_owners(const Queue& queue);
-  /// Lets the consumer own these message groups without a delivery. See KeptKeys.
-  void keep_keys(Consumer& consumer, const KeptKeys::Keys& keys);
+  /// Returns true if the queue must neither deliver nor drop messages. See RecoveredLanes.
+  bool awaits_holders(const Queue& queue) const { return recovery_.contains(queue); }
   void on_peer_lost(PeerId peer);
   /// Cancels and notifies the consumers of a queue that is being deleted.
   void end_consumers_of(Queue& queue);
 
   /// Ends the peer's consumers of one shard, or of all, because of a failure inside the broker.
-  /// Reserves their queues for `router`, unless that is empty.
+  /// Their deliveries and roles wait for `router`, unless that is empty, or else for their claims.
   void interrupt(PeerId peer, std::optional<ShardId> shard, const std::string& router);
   /// Restarts deliveries to the peer's consumers that came with `shard`.
   void resume(PeerId peer, ShardId shard);
@@ -110,7 +114,7 @@ class Subscriptions {
   /// Restarts the timeouts of the queue's unsettled deliveries after x-consumer-timeout has
   /// changed.
   void retime(const Queue& queue) { retimed_.insert(queue.messages.id()); }
-  /// Adds the time that the consumer's deliveries have left to `moved`.
+  /// Records in `moved` how long each of the consumer's deliveries has until its timeout.
   void save_deadlines(Consumer& consumer, v1::MovedConsumer& moved) const {
     leases_.save(consumer, clock_.now, moved);
   }
@@ -159,11 +163,6 @@ class Subscriptions {
   void after_change(Consumer& consumer);
 
  private:
-  /// Takes the place of an owner of message groups whose router has lost its link.
-  struct AbsentOwner {
-    std::string router;
-    std::shared_ptr<Consumer> placeholder;  // receives nothing
-  };
   struct Peer {
     std::unordered_map<std::uint64_t, std::shared_ptr<Consumer>> consumers;
     // Consumers whose queue was deleted, oldest first. Used to evict the oldest when there are more
@@ -175,29 +174,32 @@ class Subscriptions {
   /// Returns the peer's consumers by number, so that the log does not depend on hash table order.
   std::map<std::uint64_t, std::shared_ptr<Consumer>> consumers_of(PeerId peer,
                                                                   std::optional<ShardId> shard);
-  bool must_wait(const v1::ConsumerCommand& command);
+  bool must_wait(PeerId peer, const v1::ConsumerCommand& command);
   bool has_memory_for_consumer(const Queue& queue, const v1::Subscribe& terms) const;
   /// Returns why `stream` cannot store the position of a new reader, or an empty string.
   std::string_view position_shortage(const Queue& stream) const;
   /// Sends Subscribed, which states the consumer's role.
   void report_subscribed(const Consumer& consumer);
   void handle_command(PeerId peer, const v1::ConsumerCommand& command);
-  void subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms);
-  /// Cancels the queue's consumers, and requeues their deliveries as interrupt() does.
-  void displace_consumers(Queue& queue);
+  void subscribe(PeerId peer, std::uint64_t number, v1::Subscribe terms);
+  /// Returns false after refusing the consumer, if the queue or the node cannot take it.
+  bool admit(PeerId peer, std::uint64_t number, Queue& queue, const v1::Subscribe& terms);
+  /// Cancels the queue's consumers, and requeues their deliveries as interrupt() does. Spares
+  /// `former`, whose deliveries the new consumer reclaims.
+  void displace_consumers(Queue& queue, const Consumer* former);
   void unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms);
-  void on_keep_keys(PeerId peer, std::uint64_t number, const v1::KeepKeys& keep);
-  void release_keys(const Consumer& consumer, const KeptKeys::Keys& keys);
-  /// Passes a change of the kept `keys` on to the message groups of the consumer's queue.
-  void reassign_groups(const Consumer& consumer, const KeptKeys::Keys& keys);
-  /// Releases the keys that have been kept for longer than the acknowledgement timeout.
-  void expire_kept_keys();
-  /// Lets a placeholder own the consumer's groups while its queue waits for `router`.
-  void add_absent_owner(const Consumer& consumer, const std::string& router);
-  /// Frees the groups of the placeholders that `is_done` selects.
-  void remove_absent_owners(const std::function<bool(const AbsentOwner&)>& is_done);
-  /// Returns true if the consumer's client may be working on messages.
-  bool holds_messages(const Consumer& consumer) const;
+  /// Returns the earlier consumer of the holder that sends `terms`, or null.
+  std::shared_ptr<Consumer> find_former(PeerId peer, std::uint64_t number,
+                                        const v1::Subscribe& terms) const;
+  /// Makes the consumer absent if a router or a claim may ask for its deliveries or its role.
+  /// Otherwise interrupts it. The caller must keep it alive.
+  void set_aside(Consumer& consumer, const std::string& router);
+  /// Continues the delivery numbers of a new consumer, answers its Reclaim, and ends `former`,
+  /// which may be null.
+  void reclaim(Consumer& consumer, Consumer* former, const v1::Subscribe& terms);
+  /// Interrupts the absent consumers that `is_done` selects.
+  void end_absent(const std::function<bool(const Consumer&)>& is_done);
+  void unlist_holder(const Consumer& consumer);
   /// Ends the consumer for a cause inside the broker. The caller must keep it alive.
   void interrupt(Consumer& consumer);
   void leave_queue(Consumer& consumer, bool interrupted);
@@ -242,6 +244,7 @@ class Subscriptions {
   void log_timeout(const Consumer& consumer, QueueId queue, std::uint64_t messages);
   void refuse(PeerId peer, std::uint64_t number, std::string entity, const Status& error);
 
+  const storage::MessageStore& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   PeerOutput& output_;
@@ -260,12 +263,14 @@ class Subscriptions {
   /// Keeps consumers with unfinished tasks alive, even after their peer disconnects.
   std::unordered_map<const Consumer*, std::shared_ptr<Consumer>> busy_consumers_;
   AwaitedRouters awaited_;
+  RecoveredLanes recovery_;
   DeferredSubscriptions deferred_;
   DisplacementOrder displacements_;
-  std::set<QueueId> undecided_;  // queues whose active consumer or groups wait for `awaited_`
+  std::set<QueueId> undecided_;  // queues whose active consumer waits for `awaited_`
   std::set<QueueId> exclusively_consumed_;
-  std::vector<AbsentOwner> absent_owners_;
-  std::uint64_t last_placeholder_ = 0;
+  /// The consumers that have a Holder, by queue and its id.
+  std::map<std::pair<QueueId, std::string>, std::weak_ptr<Consumer>> holders_;
+  std::uint64_t last_absent_number_ = 0;
 };
 
 }  // namespace segue::node

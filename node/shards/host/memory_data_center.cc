@@ -105,8 +105,8 @@ struct DiskBackedParts {
                      shards, flusher, gate, clock, log),
         rates(output, clock),
         credit(output),
-        subscriptions(options.routers, queues, shards, output, credit, auto_delete, unused, rates,
-                      tasks, memory, clock, log),
+        subscriptions(options.routers, disk, queues, shards, output, credit, auto_delete, unused,
+                      rates, tasks, memory, clock, log),
         settles(queues, shards, subscriptions, output),
         gets(queues, shards, subscriptions, read_ahead, unused, rates, output, clock),
         taker(disk, queues, shards, subscriptions, clock),
@@ -439,9 +439,9 @@ MemoryDataCenter::Remainder MemoryDataCenter::remainder_of(QueueId partition, Lo
   const Queue* const queue = parts_->queues.find_queue(partition);
   if (queue == nullptr || !queue->defined || !queue->settings.sealed) return Remainder::kUnknown;
   Shard& shard = parts_->open().shards.of(*queue);
-  // A worker may still hold a delivery from before a failure, although its message is gone.
-  bool has_backlog = parts_->open().subscriptions.awaits_group_owners(*queue) ||
-                     !parts_->queues.kept_keys().keys_in(partition).empty();
+  // A worker may still run a cancelled job from before a failure, although its message is gone.
+  bool has_backlog = queue->settings.kind.has_groups() &&
+                     parts_->open().subscriptions.awaited().awaits_all(shard.state.id());
   queue->each_lane([&](const Lane& lane) {
     const LaneMessages& messages = lane.messages;
     has_backlog |=
@@ -470,11 +470,11 @@ std::optional<std::set<std::uint32_t>> MemoryDataCenter::remaining_keys(
   const Queue* const sealed = parts_->queues.find_queue(partition);
   SEGUE_CHECK(sealed != nullptr && sealed->settings.sealed);
   const auto* const found = parts_->open().key_scan.keys_of(*sealed, resize_key_source(queue));
-  if (found == nullptr || parts_->open().subscriptions.awaits_group_owners(*sealed))
+  if (found == nullptr ||
+      (sealed->settings.kind.has_groups() &&
+       parts_->open().subscriptions.awaited().awaits_all(sealed->messages.shard())))
     return std::nullopt;
   std::set<std::uint32_t> keys(found->begin(), found->end());
-  for (const KeptKeys::Key kept : parts_->queues.kept_keys().keys_in(partition))
-    keys.insert(static_cast<std::uint32_t>(kept >> 32));  // see KeySource::short_hash()
   // The scan cannot find a cancelled job, which keeps its key until its delivery ends.
   sealed->each_lane([&](const Lane& lane) {
     for (const auto& [first, last] : lane.messages.replaced().ranges()) {
@@ -745,7 +745,7 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
     open.heads.end_iteration();
     open.expiry.end_iteration();
     open.length.end_iteration(
-        now, [&](const Queue& queue) { return open.subscriptions.awaits_group_owners(queue); });
+        now, [&](const Queue& queue) { return open.subscriptions.awaits_holders(queue); });
   }
   open.dead_letters.end_iteration();
   open.key_scan.end_iteration();

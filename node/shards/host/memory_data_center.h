@@ -119,7 +119,7 @@ class MemoryDataCenter {
   /// Returns the queues that have accepted an exclusive consumer since the previous call.
   std::set<QueueId> take_exclusively_consumed();
   /// Returns the keys that a sealed partition of `queue` still has. These are the keys of
-  /// KeyScan::keys_of() and the KeptKeys. Returns nullopt if they are unknown or too many.
+  /// KeyScan::keys_of() and the cancelled jobs. Returns nullopt if they are unknown or too many.
   std::optional<std::set<std::uint32_t>> remaining_keys(const v1::QueueDefinition& queue,
                                                         QueueId partition);
   /// Applies the virtual host's max_bytes to its queues. Call after adding one, and after a change.

@@ -154,6 +154,7 @@ void ShardRoles::start_serving(Shard& shard, const v1::ShardHandover* handover,
   }
   shard.transient_id = handover != nullptr ? handover->transient_id() : next_transient_id_++;
   if (shard.state.kept_transient_id() != 0) shard.transient_id = shard.state.kept_transient_id();
+  shard.leader.set_generation(next_transient_id_++);
   shard.serving_since_ms = parts_.context.clock.wall_ms;
   shard.state.start_serving(handover, min_dead_number);
   if (policies_ != nullptr) policies_->add_shard(id);

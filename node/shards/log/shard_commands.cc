@@ -105,6 +105,7 @@ void append_enqueue_fields(std::string& to, const EnqueueCommand& command) {
       wire::append_nonzero(to, v1::PartialRefusal::kQueueIdFieldNumber, refusal.queue.value);
     });
   }
+  wire::append_nonzero(to, Proto::kGenerationFieldNumber, command.generation);
 }
 
 std::string encode_enqueue(const EnqueueCommand& command) {
@@ -225,6 +226,7 @@ Result<ShardCommand> read_enqueue(v1::EnqueueCommand& from, SharedBytes bodies,
     command.batch = std::move(*batch);
   }
   command.time_ms = from.time_ms();
+  command.generation = from.generation();
   command.producer_id = std::move(*from.mutable_producer_id());
   command.producer_epoch = from.producer_epoch();
   command.settled_below = from.settled_below();
@@ -268,6 +270,7 @@ std::string encode_command(const ShardCommand& command) {
     out.mutable_delivery_watermark()->set_queue_id(raise.queue.value);
     out.mutable_delivery_watermark()->set_sequence(raise.watermark.value);
     out.mutable_delivery_watermark()->set_had_consumer(raise.had_consumer);
+    out.mutable_delivery_watermark()->set_generation(raise.generation);
     if (!raise.reader.empty()) {
       out.mutable_delivery_watermark()->mutable_position()->set_reader(raise.reader);
       out.mutable_delivery_watermark()->mutable_position()->set_sequence(raise.position.value);
@@ -312,7 +315,8 @@ Result<ShardCommand> decode_command(const SharedBytes& command, SharedBytes bodi
           QueueId{from.delivery_watermark().queue_id()},
           Sequence{from.delivery_watermark().sequence()}, from.delivery_watermark().had_consumer(),
           from.delivery_watermark().position().reader(),
-          Sequence{from.delivery_watermark().position().sequence()}});
+          Sequence{from.delivery_watermark().position().sequence()},
+          from.delivery_watermark().generation()});
     case v1::ShardCommand::kDeadLetter:
       return read_dead_letters(from.dead_letter());
     case v1::ShardCommand::kSeal:

@@ -69,6 +69,7 @@ struct EnqueueCommand {
   std::vector<PartialRefusal> refusals = {};
   /// True if the leader's queues have the messages already. Not part of the encoding.
   bool was_unlogged = false;
+  std::uint64_t generation = 0;  // see ShardLeader::set_generation()
 };
 
 struct SettleCommand {
@@ -90,7 +91,8 @@ struct DeliveryWatermarkCommand {
   bool had_consumer = false;
   /// If `reader` is not empty, stores the position of this named reader of a stream.
   std::string reader{};
-  Sequence position{};  // 0 deletes the stored position
+  Sequence position{};           // 0 deletes the stored position
+  std::uint64_t generation = 0;  // see ShardLeader::set_generation()
 };
 
 struct DeadRanges {

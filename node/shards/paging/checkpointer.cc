@@ -178,7 +178,8 @@ void Checkpointer::begin_shutdown(std::function<void()> done) {
   for (const auto& [id, shard] : shards_.all()) {
     ShardStateMachine& state = shard->state;
     const bool keeps_transient =
-        state.serving() && !shard->replica.is_active() && state.keep_transient(shard->transient_id);
+        state.serving() && !shard->replica.is_active() &&
+        state.keep_transient(shard->transient_id, shard->leader.generation());
     // A queue is removed before its deletion commits, so a shard with pending commands may differ
     // from its checkpoint too.
     if (!(keeps_transient || shard->leader.has_pending()) || state.applied() > state.checkpointed())

@@ -36,7 +36,7 @@ void ExpirySweep::on_tick() {
 void ExpirySweep::begin_lane(Lane& lane) {
   cost_ns_ += kQueueNs;
   // A lane gets a new timer when its TTL is loaded from the catalog, and when it gains messages.
-  if (!lane.defined || lane.awaits_index() ||
+  if (!lane.defined || lane.defers_expiry() ||
       lane.messages.ready() + lane.messages.in_backoff() == 0)
     return;
   // Overtaking HeadExpiry would reorder the dead letters.

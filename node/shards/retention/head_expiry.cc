@@ -21,8 +21,8 @@ void HeadExpiry::end_iteration() {
   for (std::size_t work = 0; work < IncrementalTaskQueue::kRangesPerIteration;) {
     Lane* const lane = queues_.head_timers().take_due(clock_.wall_ms);
     if (lane == nullptr) break;
-    // A lane gets a new timer when its TTL is loaded from the catalog, and when its index is built.
-    work += 1 + (lane->defined && !lane->awaits_index() ? expire(*lane) : 0);
+    // A lane gets a new timer when its TTL is loaded from the catalog, and when its wait ends.
+    work += 1 + (lane->defined && !lane->defers_expiry() ? expire(*lane) : 0);
   }
   start_reads();
 }

@@ -8,13 +8,13 @@
 namespace segue::node {
 
 void MaxLengthEnforcer::end_iteration(TimePoint now,
-                                      const std::function<bool(const Queue&)>& awaits_owners) {
+                                      const std::function<bool(const Queue&)>& awaits_holders) {
   std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
   Queue* unfinished = nullptr;
   for (Queue* queue : queues_.over_length().take_all()) {
-    if (queue->awaits_index()) continue;
+    if (queue->awaits_index() || awaits_holders(*queue)) continue;
     if (queue->has_consumers() &&
-        (postponed_.contains(queue->messages.id()) || awaits_owners(*queue) || spares(*queue, now)))
+        (postponed_.contains(queue->messages.id()) || spares(*queue, now)))
       continue;
     // Trim this queue later if this loop iteration has reached its work limit. Also wait while
     // messages are being requeued. Deliveries are paused then, and consumers may drain the excess

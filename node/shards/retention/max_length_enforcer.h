@@ -20,9 +20,9 @@ class MaxLengthEnforcer {
   MaxLengthEnforcer(storage::MessageStore& disk, QueueTable& queues, ShardTable& shards)
       : disk_(disk), queues_(queues), shards_(shards) {}
 
-  /// Skips the queues that have consumers, if `awaits_owners` returns true for them. The caller
-  /// must pass such a queue to QueueTable::note_length() once it delivers again.
-  void end_iteration(TimePoint now, const std::function<bool(const Queue&)>& awaits_owners);
+  /// Skips the queues for which `awaits_holders` returns true. The caller must pass such a queue to
+  /// QueueTable::note_length() once it delivers again.
+  void end_iteration(TimePoint now, const std::function<bool(const Queue&)>& awaits_holders);
   /// Lets the queue exceed its limits before the time `until`, if it has consumers.
   void postpone(QueueId queue, TimePoint until) { postponed_[queue] = until; }
   void on_tick(TimePoint now);

@@ -107,6 +107,7 @@ void ClientServer::on_message(WireMessage& message) {
 
 void ClientServer::on_session_frame(Session& session, SharedBytes bodies) {
   if (frame_.has_close()) {
+    if (frame_.close().will_claim() && session.is_leaving()) session.set_interrupted();
     if (frame_.close().code() < kFirstErrorCode) session.set_closed_in_order();
     return session.drop(Status(Code::kOk, "closed by the client"));
   }
