@@ -1,5 +1,5 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
-set(layers wire link)
+set(layers wire link jobs)
 
 segue_library(segue_client LIBRARIES $<BUILD_INTERFACE:segue_zmq>)
 # Applications link segue_zmq but do not see its internal headers.

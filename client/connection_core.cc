@@ -176,7 +176,7 @@ std::optional<TimePoint> ConnectionCore::run_locked() {
     if (until <= now || !mailbox_->begin_sleep()) return now;
     return now + transport_->prepare_wait(until - now);
   }
-  session_.send_close();
+  session_.send_close(/*will_claim=*/false);
   transport_->disconnect();
   mailbox_->close();
   for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
@@ -204,7 +204,7 @@ void ConnectionCore::poll(TimePoint now) {
   if (session_.failure()) {
     lose_session(Error(*session_.failure()), now);
   } else if (departure_.is_complete()) {
-    session_.send_close();
+    session_.send_close(/*will_claim=*/true);
     lose_session(Error{ErrorCode::kConnectionForced, {}, departure_.reason()}, now);
   }
   if (session_.phase() != Session::Phase::kReady) try_router(now);

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <limits>
 #include <utility>
 
 #include "client/link/fork_safety.h"
@@ -30,6 +29,21 @@ constexpr std::uint64_t kBufferBytes = std::uint64_t{16} << 20;
 
 // How long the broker holds back a delivery whose key is still in use by a revoked job.
 constexpr std::uint64_t kBusyKeyDelayMs = 500;
+
+constexpr NumberRange kAllIds{1, UINT64_MAX};
+
+RevokeReason revoke_reason(v1::RevokeReason reason) {
+  switch (reason) {
+    case v1::REVOKE_REASON_TIMED_OUT:
+      return RevokeReason::kTimedOut;
+    case v1::REVOKE_REASON_CANCELLED:
+      return RevokeReason::kCancelled;
+    case v1::REVOKE_REASON_QUEUE_DELETED:
+      return RevokeReason::kQueueDeleted;
+    default:
+      return RevokeReason::kRequeued;  // also for a reason from a newer router
+  }
+}
 
 std::uint64_t urgent_tags(std::uint32_t prefetch) {
   if (prefetch == 0) return kUrgentTags;
@@ -67,7 +81,7 @@ Result<Deliveries> ConsumerCore::next_batch(std::size_t max, std::chrono::millis
   }
   Deliveries taken = pop(std::max<std::size_t>(max, 1));
   const bool must_report = received_due_ > received_reported_;
-  if (must_report || (buffer_.empty() && !settled_.empty())) mark_dirty(lock, buffer_.empty());
+  if (must_report || (buffer_.empty() && ledger_.unsent() > 0)) mark_dirty(lock, buffer_.empty());
   return taken;
 }
 
@@ -75,11 +89,10 @@ void ConsumerCore::wait_for_delivery(std::unique_lock<std::mutex>& lock,
                                      std::chrono::milliseconds timeout) {
   std::optional<TimePoint> deadline;  // unset until needed, to spare a busy consumer the clock
   for (bool timed_out = false; !stopped_;) {
-    drop_requeued();
     if (has_available()) {
-      const BufferedFrame& front = buffer_.front();
+      const DeliveryBuffer::Entry& front = buffer_.front();
       if (front.frame == nullptr) {
-        buffer_.pop_front();
+        buffer_.pop(0);
         lock.unlock();
         callbacks_.on_gap();
       } else if (jobs_ && jobs_->blocks(front.frame->key(front.next))) {
@@ -108,42 +121,20 @@ void ConsumerCore::note_waiting(std::unique_lock<std::mutex>& lock) {
 }
 
 Deliveries ConsumerCore::pop(std::size_t max) {
-  BufferedFrame& front = buffer_.front();
-  const std::uint32_t first = front.next;
-  const auto count = static_cast<std::uint32_t>(std::min<std::size_t>(max, front.end - first));
-  Deliveries taken = front.frame->view(first, count);
-  front.next += count;
-  if (const auto offset = front.frame->offset(front.next - 1); offset && !options_.no_ack)
-    next_offset_ = *offset + 1;
-  buffered_messages_ -= count;
+  const auto& [frame, first, end, bytes] = buffer_.front();
+  const auto count = static_cast<std::uint32_t>(std::min<std::size_t>(max, end - first));
+  Deliveries taken = frame->view(first, count);
   if (!options_.no_ack) {
-    const NumberRange tags{front.frame->tag(first), front.frame->tag(front.next - 1)};
-    held_.add(tags);
-    if (window_) window_->on_taken(tags);
-    if (jobs_) jobs_->start({front.frame->session(), tags.first}, front.frame->key(first));
+    if (const auto offset = frame->offset(first + count - 1)) next_offset_ = *offset + 1;
+    ledger_.take({frame->id(first), frame->id(first + count - 1)}, frame->key(first));
   }
-  if (front.next == front.end) {
-    buffered_bytes_ -= front.bytes;
-    buffer_.pop_front();
-  }
+  buffer_.pop(count);
   note_taken();
   return taken;
 }
 
 void ConsumerCore::note_taken() {
-  if (buffered_bytes_ <= kBufferBytes) received_due_ = last_tag_;
-}
-
-void ConsumerCore::drop_requeued() {
-  // With no_ack, the buffer has the only copy of the messages.
-  if (!options_.no_ack && !buffer_.empty() && has_ended(buffer_.front().frame->session()))
-    clear_buffer();
-}
-
-void ConsumerCore::clear_buffer() {
-  buffer_.clear();
-  buffered_messages_ = 0;
-  buffered_bytes_ = 0;
+  if (buffer_.bytes() <= kBufferBytes) received_due_ = last_tag_;
 }
 
 // ---- the prefetch window
@@ -152,7 +143,7 @@ std::optional<ConsumerCore::Window> ConsumerCore::update_window(TimePoint now) {
   const std::lock_guard lock(mutex_);
   if (!adjusts_prefetch()) return std::nullopt;
   if (!window_) return Window{prefetch_locked(), std::nullopt};
-  window_->update(now, buffered_messages_);
+  window_->update(now, buffer_.messages());
   return Window{window_->size(), window_->deadline()};
 }
 
@@ -163,7 +154,7 @@ void ConsumerCore::on_window_applied(std::uint32_t size, Duration round_trip) {
   const std::uint64_t limit = std::max(size, prefetch_locked());
   const std::uint64_t kept = limit - std::min(limit, window_ ? window_->held() : jobs_->counted());
   // A stream does not deliver a released message again.
-  if (buffered_messages_ <= kept || next_offset_) return;
+  if (buffer_.messages() <= kept || next_offset_) return;
   release_buffered(kept);
   mark_dirty(lock, /*urgent=*/true);
 }
@@ -201,23 +192,21 @@ std::uint32_t ConsumerCore::prefetch_locked() const {
 void ConsumerCore::settle(const DeliveredFrame& frame, const SettledRange& range) {
   if (options_.no_ack || is_inherited()) return;
   std::unique_lock lock(mutex_);
-  if (frame.session() == session_) settle_locked(lock, &frame, range);
+  settle_locked(lock, &frame, range);
 }
 
-void ConsumerCore::release(std::uint64_t session, NumberRange tags) {
+void ConsumerCore::release(NumberRange ids) {
   if (options_.no_ack || is_inherited()) return;
   std::unique_lock lock(mutex_);
-  if (session == session_)
-    settle_locked(lock, nullptr, {tags.first, tags.last, v1::OUTCOME_RELEASE});
+  settle_locked(lock, nullptr, {ids.first, ids.last, v1::OUTCOME_RELEASE});
 }
 
 void ConsumerCore::settle_locked(std::unique_lock<std::mutex>& lock, const DeliveredFrame* frame,
                                  const SettledRange& range) {
-  collect(range);
-  if (range.outcome != v1::OUTCOME_EXTEND) {
-    note_settled(frame, {range.first, range.last});
-    drop_held({range.first, range.last});
-  }
+  const std::uint64_t unsent = ledger_.unsent();
+  if (!is_stale()) ledger_.settle(frame, range);
+  if (ledger_.unsent() == unsent) return;
+  if (stopped_) arrived_.notify_all();  // for wait_for_jobs()
   const bool is_return =
       range.outcome == v1::OUTCOME_REQUEUE || range.outcome == v1::OUTCOME_RELEASE;
   // Without a window, the queue has a tight limit, which would drop the released messages.
@@ -225,7 +214,7 @@ void ConsumerCore::settle_locked(std::unique_lock<std::mutex>& lock, const Deliv
   // If no deliveries are buffered, skip the batching delay: the broker may have reached the
   // prefetch limit and be waiting for this ack.
   mark_dirty(lock,
-             settled_.tags() >= urgent_tags(prefetch_locked()) || buffer_.empty() || must_rewind_);
+             ledger_.unsent() >= urgent_tags(prefetch_locked()) || buffer_.empty() || must_rewind_);
 }
 
 void ConsumerCore::warn_of_ignored_delay() {
@@ -237,57 +226,9 @@ void ConsumerCore::warn_of_ignored_delay() {
   (void)std::fputs(text.c_str(), stderr);
 }
 
-void ConsumerCore::collect(const SettledRange& range) {
-  if (revocations_.tags().empty()) return settled_.add(range);
-  const auto add = [&](NumberRange tags, bool was_revoked) {
-    if (tags.first > tags.last) return;
-    SettledRange part = range;
-    part.first = tags.first;
-    part.last = tags.last;
-    part.was_revoked = was_revoked;
-    settled_.add(part);
-  };
-  std::uint64_t next = range.first;
-  for (const NumberRange tags : ranges_within(revocations_.tags(), {range.first, range.last})) {
-    add({next, tags.first - 1}, /*was_revoked=*/false);
-    add(tags, /*was_revoked=*/true);
-    next = tags.last + 1;
-  }
-  add({next, range.last}, /*was_revoked=*/false);
-}
-
-void ConsumerCore::note_settled(const DeliveredFrame* frame, NumberRange tags) {
-  if (window_) window_->on_settled(tags);
-  if (jobs_) jobs_->on_settled({session_, tags.first}, revocations_.tags().contains(tags.first));
-  if (frame == nullptr || revocations_.tags().empty()) return;
-  for (std::uint64_t i = 0; i < tags.count(); ++i) {
-    if (const std::optional<RevokeReason> reason = revocations_.reason(tags.first + i))
-      frame->keep_revocation(tags.first + i, *reason);
-  }
-}
-
-void ConsumerCore::drop_held(NumberRange tags) {
-  held_.remove(tags);
-  if (!revocations_.empty()) revocations_.remove(tags);
-  if (stopped_) arrived_.notify_all();  // for wait_for_jobs()
-}
-
 void ConsumerCore::release_buffered(std::size_t kept) {
-  while (buffered_messages_ > kept) {
-    BufferedFrame& newest = buffer_.back();
-    const auto count = static_cast<std::uint32_t>(
-        std::min<std::size_t>(buffered_messages_ - kept, newest.end - newest.next));
-    const NumberRange tags{newest.frame->tag(newest.end - count),
-                           newest.frame->tag(newest.end - 1)};
-    collect(
-        {.first = tags.first, .last = tags.last, .outcome = v1::OUTCOME_RELEASE, .unseen = true});
-    revocations_.remove(tags);
-    newest.end -= count;
-    buffered_messages_ -= count;
-    if (newest.next < newest.end) break;
-    buffered_bytes_ -= newest.bytes;
-    buffer_.pop_back();
-  }
+  while (buffer_.messages() > kept)
+    ledger_.release_unseen(buffer_.pop_newest(buffer_.messages() - kept));
   note_taken();
 }
 
@@ -297,7 +238,8 @@ void ConsumerCore::mark_dirty(std::unique_lock<std::mutex>& lock, bool urgent) {
   dirty_ = true;
   urgent_ = urgent_ || urgent;
   // An application that has settled its last job has time to send, which saves waking a thread.
-  const bool is_idle = more_urgent && !settled_.empty() && buffer_.empty() && held_.empty();
+  const bool is_idle =
+      more_urgent && ledger_.unsent() > 0 && buffer_.empty() && ledger_.held().empty();
   lock.unlock();
   if (first) mailbox_->add_dirty(shared_from_this());
   if (is_idle) {
@@ -309,32 +251,50 @@ void ConsumerCore::mark_dirty(std::unique_lock<std::mutex>& lock, bool urgent) {
 
 std::future<Status> ConsumerCore::settle_confirmed(const DeliveredFrame& frame,
                                                    const SettledRange& range) {
-  const std::uint64_t session = frame.session();
   auto done = std::make_shared<std::promise<Status>>();
   std::future<Status> future = done->get_future();
   if (is_inherited() || options_.no_ack) {
     done->set_value(is_inherited() ? Status(inherited_error()) : Status());
     return future;
   }
-  if (std::unique_lock lock(mutex_); session == session_) {
-    note_settled(&frame, {range.first, range.last});
+  {
+    // The deliveries stay held, because the connection must send this settlement or claim them.
+    std::unique_lock lock(mutex_);
+    ledger_.note_settled(&frame, {range.first, range.last});
     if (adjusts_prefetch()) mark_dirty(lock, /*urgent=*/false);
   }
-  const bool posted = mailbox_->post([self = shared_from_this(), session, range, done] {
-    // Only now, because the connection must not move before it has sent this settlement.
-    if (const std::lock_guard lock(self->mutex_); session == self->session_)
-      self->drop_held({range.first, range.last});
-    self->owner_->settle_confirmed(self->number_, session, range, done);
+  const bool posted = mailbox_->post([self = shared_from_this(), range, done] {
+    self->owner_->settle_confirmed(self, range, done);
   });
   if (!posted) done->set_value(Error{ErrorCode::kClosed, queue_, "the connection is closed"});
   return future;
 }
 
-std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, TimePoint now, bool all,
+Result<std::vector<SettledRange>> ConsumerCore::take_confirmed(std::uint64_t session,
+                                                               const SettledRange& range,
+                                                               TimePoint now) {
+  std::unique_lock lock(mutex_);
+  bool is_lost = is_stale();
+  for (std::uint64_t id = range.first; id <= range.last && ledger_.claims().is_old(id); ++id)
+    is_lost |= ledger_.is_lost(id);
+  if (is_lost) {
+    settle_locked(lock, nullptr, range);  // a claim may have kept part of a batch
+    return Error{ErrorCode::kDisconnected, queue_,
+                 "the connection was lost after this delivery; the message will be redelivered"};
+  }
+  if (!may_send(session)) return std::vector<SettledRange>();
+  std::vector<SettledRange> tags = ledger_.settle_now(range, now);
+  if (stopped_) arrived_.notify_all();  // for wait_for_jobs()
+  if (tags.empty())
+    return Error{ErrorCode::kPreconditionFailed, queue_, "the delivery is already settled"};
+  return tags;
+}
+
+std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, TimePoint now,
+                                                     TimePoint last_heard, bool all,
                                                      Outgoing& out) {
   const std::lock_guard lock(mutex_);
-  if (session != session_ || session == 0) {
-    settled_.clear();  // drop the ended session's acks; the broker redelivers those messages
+  if (!may_send(session)) {
     dirty_ = urgent_ = false;
     dirty_since_.reset();
     return std::nullopt;
@@ -344,7 +304,10 @@ std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, Time
   const bool due = all || urgent_ || now - *dirty_since_ >= kMaxAckDelay ||
                    (must_report && unreported_bytes_ >= kReceivedStep);
   if (!due) return *dirty_since_ + kMaxAckDelay;
-  out.settled = settled_.take();
+  out.settled = ledger_.take_settlements(now);
+  ledger_.claims().forget_acks(last_heard);
+  const bool is_buffering = !options_.no_ack && !buffer_.empty();
+  ledger_.claims().prune(ledger_.held(), is_buffering ? buffer_.front().ids().first : UINT64_MAX);
   if (must_report) {
     received_reported_ = received_due_;
     unreported_bytes_ = 0;
@@ -359,102 +322,128 @@ std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, Time
   return std::nullopt;
 }
 
-// ---- revocation
+// ---- revocation and claims
+
+bool ConsumerCore::has_ended(std::uint64_t id) const {
+  if (is_inherited()) return true;
+  const std::lock_guard lock(mutex_);
+  return is_stale() || ledger_.is_lost(id);
+}
 
 std::optional<RevokeReason> ConsumerCore::revoked(const DeliveredFrame& frame,
-                                                  std::uint64_t tag) const {
+                                                  std::uint64_t id) const {
   if (options_.no_ack) return std::nullopt;
   if (is_inherited()) return RevokeReason::kSessionEnded;
   const std::lock_guard lock(mutex_);
-  return revoked_locked(frame, tag);
+  return revoked_locked(frame, id);
 }
 
 std::optional<RevokeReason> ConsumerCore::revoked_locked(const DeliveredFrame& frame,
-                                                         std::uint64_t tag) const {
-  if (const std::optional<RevokeReason> kept = frame.kept_revocation(tag)) return kept;
-  if (has_ended(frame.session())) return RevokeReason::kSessionEnded;
-  return revocations_.reason(tag);
+                                                         std::uint64_t id) const {
+  if (const std::optional<RevokeReason> kept = frame.kept_revocation(id)) return kept;
+  if (is_stale() || ledger_.is_lost(id)) return RevokeReason::kSessionEnded;
+  return ledger_.revoked(id);
 }
 
-std::stop_token ConsumerCore::stop_token(const DeliveredFrame& frame, std::uint64_t tag) {
+std::stop_token ConsumerCore::stop_token(const DeliveredFrame& frame, std::uint64_t id) {
   if (options_.no_ack) return {};
   if (!is_inherited()) {
     const std::lock_guard lock(mutex_);
-    if (!revoked_locked(frame, tag))
-      return held_.contains(tag) ? revocations_.token(tag) : std::stop_token();
+    if (!revoked_locked(frame, id)) return ledger_.token(id);
   }
   std::stop_source stopped;
   stopped.request_stop();
   return stopped.get_token();
 }
 
-void ConsumerCore::revoke(const google::protobuf::RepeatedPtrField<v1::Range>& ranges,
-                          RevokeReason reason, StopSources& stops) {
+void ConsumerCore::revoke(const v1::Revoked& revoked, StopSources& stops) {
   if (options_.no_ack) return;
   std::unique_lock lock(mutex_);
-  for (const v1::Range& range : ranges) {
-    for (const NumberRange tags : unsettled_within({range.first(), range.last()})) {
-      revocations_.add(tags, reason, stops);
-      if (!jobs_ || reason == RevokeReason::kCancelled) continue;
-      jobs_->on_uncounted(session_, tags);
-      if (window_) window_->on_uncounted(tags);
+  const RevokeReason reason = revoke_reason(revoked.reason());
+  for (const v1::Range& tags : revoked.tags()) {
+    for (const NumberRange ids : ledger_.claims().ids_of({tags.first(), tags.last()})) {
+      if (revoked.reason() == v1::REVOKE_REASON_CLAIM_FAILED) ledger_.lose(ids, stops);
+      for (const auto& parts : {ranges_within(ledger_.held(), ids), buffer_.within(ids)}) {
+        for (const NumberRange part : parts) ledger_.revoke(part, reason, stops);
+      }
     }
   }
-  if (!jobs_) return;
-  release_unstartable();
-  release_revoked_jobs();
+  if (jobs_) {
+    release_unstartable();
+    ledger_.release_revoked_jobs();
+  }
+  if (stopped_) arrived_.notify_all();  // for wait_for_jobs()
   mark_dirty(lock, /*urgent=*/true);
 }
 
-std::vector<NumberRange> ConsumerCore::unsettled_within(NumberRange tags) const {
-  std::vector<NumberRange> parts = ranges_within(held_, tags);
-  auto at = std::ranges::partition_point(buffer_, [&](const BufferedFrame& entry) {
-    return entry.frame->tag(entry.end - 1) < tags.first;
-  });
-  for (; at != buffer_.end(); ++at) {
-    const NumberRange part{std::max(tags.first, at->frame->tag(at->next)),
-                           std::min(tags.last, at->frame->tag(at->end - 1))};
-    if (part.first > part.last) break;
-    parts.push_back(part);
-  }
-  return parts;
+void ConsumerCore::suspend(TimePoint last_heard, StopSources& stops) {
+  const std::lock_guard lock(mutex_);
+  session_ = 0;
+  if (!options_.no_ack) buffer_.clear();  // with no_ack, the buffer has the only copy
+  ledger_.suspend(last_heard, stops);
+  arrived_.notify_all();  // for wait_for_jobs()
 }
 
-void ConsumerCore::end_session(StopSources& stops) {
+void ConsumerCore::write_claim(v1::Claim& claim) {
   const std::lock_guard lock(mutex_);
-  revocations_.end_session(stops);
-  if (!jobs_) return;
-  jobs_->on_uncounted(session_, {0, std::numeric_limits<std::uint64_t>::max()});
-  arrived_.notify_all();
+  ledger_.claims().write(claim);
 }
 
-bool ConsumerCore::has_unsettled() const {
+void ConsumerCore::resume(Duration grace, TimePoint now, StopSources& stops) {
+  if (grace == Duration::zero()) abandon_claim(stops);
+  std::unique_lock lock(mutex_);
+  const bool was_claiming = ledger_.claims().deadline().has_value();
+  ledger_.claims().resume(grace, now);
+  if (!was_claiming && !must_rewind_) return;
+  const bool holds_window = window_ && window_->held() > 0;
+  mark_dirty(lock, /*urgent=*/true);
+  // The new window grows only once the application has asked for a message again.
+  if (holds_window) notify_ready();
+}
+
+void ConsumerCore::abandon_claim(StopSources& stops) {
   const std::lock_guard lock(mutex_);
-  return !options_.no_ack && (!held_.empty() || !buffer_.empty());
+  ledger_.lose(kAllIds, stops);
+  arrived_.notify_all();  // for wait_for_jobs()
+}
+
+std::optional<TimePoint> ConsumerCore::claim_deadline() const {
+  const std::lock_guard lock(mutex_);
+  return ledger_.claims().deadline();
+}
+
+bool ConsumerCore::can_claim() const {
+  const std::lock_guard lock(mutex_);
+  return ledger_.claims().is_accepted();
+}
+
+bool ConsumerCore::has_unsettled(TimePoint last_heard) const {
+  const std::lock_guard lock(mutex_);
+  return !options_.no_ack && (!ledger_.held().empty() || !buffer_.empty() || ledger_.unsent() > 0 ||
+                              ledger_.claims().has_acks(last_heard));
 }
 
 // ---- a pool of workers
 
-bool ConsumerCore::end_job(const DeliveredFrame& frame, std::uint64_t tag) {
+bool ConsumerCore::end_job(std::uint64_t id) {
   std::unique_lock lock(mutex_);
   const std::uint32_t uncounted = jobs_->uncounted();
-  const bool is_settled = jobs_->end({frame.session(), tag});
+  const bool is_settled = jobs_->end(id);
   if (jobs_->uncounted() < uncounted) mark_dirty(lock, /*urgent=*/true);  // the limit can rise
   return is_settled;
 }
 
 void ConsumerCore::settle_job(const DeliveredFrame& frame, const SettledRange& outcome) {
-  const std::uint64_t tag = outcome.first;
+  const std::uint64_t id = outcome.first;
   std::unique_lock lock(mutex_);
-  if (frame.session() != session_ || !held_.contains(tag)) return;
-  if (revocations_.tags().contains(tag))
-    return settle_locked(lock, &frame, {tag, tag, v1::OUTCOME_RELEASE});
+  if (!ledger_.held().contains(id)) return;
+  if (ledger_.revoked(id)) return settle_locked(lock, &frame, {id, id, v1::OUTCOME_RELEASE});
   settle_locked(lock, &frame, outcome);
 }
 
 void ConsumerCore::wait_for_jobs() {
   std::unique_lock lock(mutex_);
-  arrived_.wait(lock, [this] { return held_.empty() || has_ended(session_); });
+  arrived_.wait(lock, [this] { return ledger_.held().empty(); });
 }
 
 bool ConsumerCore::is_saturated() const {
@@ -464,44 +453,14 @@ bool ConsumerCore::is_saturated() const {
 }
 
 void ConsumerCore::release_unstartable() {
-  for (const BufferedFrame& entry : std::exchange(buffer_, {})) {
-    const std::size_t earlier = buffer_.size();
-    for (std::uint32_t i = entry.next; i < entry.end; ++i) {
-      const std::uint64_t tag = entry.frame->tag(i);
-      const bool is_revoked = revocations_.tags().contains(tag);
-      if (is_revoked || jobs_->blocks(entry.frame->key(i))) {
-        collect({.first = tag,
-                 .last = tag,
-                 .outcome = v1::OUTCOME_RELEASE,
-                 .delay_ms = is_revoked ? 0 : kBusyKeyDelayMs,
-                 .unseen = true});
-        revocations_.remove({tag, tag});
-        --buffered_messages_;
-      } else if (buffer_.size() > earlier && buffer_.back().end == i) {
-        ++buffer_.back().end;
-      } else {
-        buffer_.push_back({entry.frame, i, i + 1, 0});
-      }
-    }
-    if (buffer_.size() > earlier) {
-      buffer_.back().bytes = entry.bytes;
-    } else {
-      buffered_bytes_ -= entry.bytes;
-    }
-  }
+  buffer_.remove_if([this](const DeliveredFrame& frame, std::uint32_t message) {
+    const std::uint64_t id = frame.id(message);
+    const bool is_revoked = ledger_.revoked(id).has_value();
+    if (!is_revoked && !jobs_->blocks(frame.key(message))) return false;
+    ledger_.release_unseen({id, id}, is_revoked ? 0 : kBusyKeyDelayMs);
+    return true;
+  });
   note_taken();
-}
-
-void ConsumerCore::release_revoked_jobs() {
-  const RangeSet revoked = revocations_.tags();
-  for (const auto& [first, last] : revoked.ranges()) {
-    for (std::uint64_t tag = first; tag <= last; ++tag) {
-      if (jobs_->contains({session_, tag})) continue;
-      collect({tag, tag, v1::OUTCOME_RELEASE});
-      note_settled(nullptr, {tag, tag});
-      drop_held({tag, tag});
-    }
-  }
 }
 
 // ---- the I/O thread's side
@@ -510,13 +469,12 @@ void ConsumerCore::restart(std::uint64_t session, std::uint64_t number) {
   const std::lock_guard lock(mutex_);
   session_ = session;
   number_ = number;
-  drop_requeued();
   last_tag_ = received_due_ = received_reported_ = 0;
   unreported_bytes_ = 0;
-  settled_.clear();
-  held_ = {};
-  is_paused_ = must_rewind_ = false;
-  if (has_default_prefetch_) window_.emplace();
+  is_paused_ = false;
+  // A requeue that waits for the claim reaches the broker only after new deliveries have left it.
+  must_rewind_ &= ledger_.claims().deadline().has_value();
+  if (has_default_prefetch_) window_.emplace(ledger_.held());
 }
 
 void ConsumerCore::set_paused(bool paused) {
@@ -541,24 +499,25 @@ bool ConsumerCore::must_rewind() const {
 
 bool ConsumerCore::has_jobs() const {
   const std::lock_guard lock(mutex_);
-  return !held_.empty();
+  return !ledger_.held().empty();
 }
 
 bool ConsumerCore::has_unsent() const {
   const std::lock_guard lock(mutex_);
-  return !settled_.empty();
+  return ledger_.unsent() > 0;
 }
 
-void ConsumerCore::note_fetched(std::uint64_t tag) {
+void ConsumerCore::note_fetched(const DeliveredFrame& frame) {
   const std::lock_guard lock(mutex_);
-  if (!options_.no_ack) held_.add({tag, tag});
+  ledger_.claims().on_delivered(frame.run());
+  if (!options_.no_ack) ledger_.take(frame.run().ids, /*key=*/0);
 }
 
 void ConsumerCore::report_gap() {
   if (callbacks_.on_gap == nullptr) return;
   {
     const std::lock_guard lock(mutex_);
-    if (buffer_.empty() || buffer_.back().frame != nullptr) buffer_.emplace_back();
+    buffer_.push_gap();
   }
   notify_ready();
 }
@@ -575,27 +534,25 @@ void ConsumerCore::start_at(std::uint64_t offset) {
 
 segue::Status ConsumerCore::deliver(DeliveredFramePtr frame) {
   std::unique_lock lock(mutex_);
-  if (frame->first_tag() <= last_tag_ && number_ != 0) {
-    return {Code::kFrameError, fmt::format("delivery: tag {} is out of order after tag {}",
-                                           frame->first_tag(), last_tag_)};
+  if (frame->tag(0) <= last_tag_ && number_ != 0) {
+    return {Code::kFrameError,
+            fmt::format("delivery: tag {} is out of order after tag {}", frame->tag(0), last_tag_)};
   }
-  last_tag_ = frame->last_tag();
+  last_tag_ = frame->run().tags().last;
+  ledger_.claims().on_delivered(frame->run());
   client_keeps_order_ = frame->client_keeps_order();
   if (!next_offset_) next_offset_ = frame->offset(0);
   // With no_ack, the buffer outlasts a reconnect, so the stream must continue after it.
   if (const auto offset = frame->offset(frame->count() - 1); offset && options_.no_ack)
     next_offset_ = *offset + 1;
-  buffered_messages_ += frame->count();
-  buffered_bytes_ += frame->body_bytes();
   unreported_bytes_ += frame->body_bytes();
   const std::uint32_t count = frame->count();
-  const std::uint64_t bytes = frame->body_bytes();
   bool has_busy_key = false;
   for (std::uint32_t i = 0; jobs_ && i < count; ++i) has_busy_key |= jobs_->blocks(frame->key(i));
-  buffer_.push_back({std::move(frame), 0, count, bytes});
+  buffer_.push(std::move(frame));
   if (has_busy_key) release_unstartable();
-  if (window_) window_->on_delivered(buffered_messages_);
-  if (buffered_bytes_ <= kBufferBytes) received_due_ = last_tag_;
+  if (window_) window_->on_delivered(buffer_.messages());
+  note_taken();
   mark_dirty(lock, /*urgent=*/has_busy_key);
   notify_ready();
   return segue::Status::ok();
@@ -616,8 +573,7 @@ void ConsumerCore::close(const Error& reason) {
   {
     const std::lock_guard lock(mutex_);
     if (!ended_) ended_ = reason;
-    session_ = 0;
-    clear_buffer();
+    buffer_.clear();
   }
   notify_ready();
 }
@@ -718,8 +674,7 @@ void ConsumerCore::join_handler() {
 
 void ConsumerCore::requeue_buffered() {
   std::unique_lock lock(mutex_);
-  drop_requeued();
-  if (options_.no_ack || buffer_.empty()) return clear_buffer();
+  if (options_.no_ack || buffer_.empty()) return buffer_.clear();
   release_buffered(0);
   mark_dirty(lock, /*urgent=*/true);
 }
@@ -734,7 +689,7 @@ std::optional<Error> ConsumerCore::cancelled() const {
 std::size_t ConsumerCore::buffered() const {
   if (is_inherited()) return 0;
   const std::lock_guard lock(mutex_);
-  return buffered_messages_;
+  return buffer_.messages();
 }
 
 }  // namespace segue::client

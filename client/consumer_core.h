@@ -3,7 +3,6 @@
 #include <atomic>
 #include <condition_variable>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <future>
 #include <memory>
@@ -13,12 +12,9 @@
 #include <thread>
 #include <vector>
 
-#include "client/delivered_frame.h"
+#include "client/delivery_buffer.h"
+#include "client/delivery_ledger.h"
 #include "client/link/io_mailbox.h"
-#include "client/prefetch_window.h"
-#include "client/revocations.h"
-#include "client/running_jobs.h"
-#include "client/settle_collector.h"
 #include "common/base/clock.h"
 #include "common/process/fork_guard.h"
 #include "segue/consumer.h"
@@ -29,13 +25,14 @@ namespace segue::client {
 class ConsumerOwner {
  public:
   virtual ~ConsumerOwner() = default;
-  virtual void settle_confirmed(std::uint64_t consumer, std::uint64_t session, SettledRange range,
+  virtual void settle_confirmed(std::shared_ptr<ConsumerCore> consumer, SettledRange range,
                                 std::shared_ptr<std::promise<Status>> done) = 0;
 };
 
 /// The state of one consumer that the I/O thread and the application share: buffered deliveries and
 /// unsent settlements (acks, rejects and requeues). Kept alive by its Consumer and by every
-/// Delivery. The lock is never held while a handler runs.
+/// Delivery. The lock is never held while a handler runs. Deliveries are named by the ids of
+/// Claims.
 class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
  public:
   struct Callbacks {
@@ -64,12 +61,11 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void settle(const DeliveredFrame& frame, const SettledRange& range);
   std::future<Status> settle_confirmed(const DeliveredFrame& frame, const SettledRange& range);
   /// Releases deliveries whose frames may no longer exist.
-  void release(std::uint64_t session, NumberRange tags);
-  std::optional<RevokeReason> revoked(const DeliveredFrame& frame, std::uint64_t tag) const;
-  std::stop_token stop_token(const DeliveredFrame& frame, std::uint64_t tag);
-  bool has_ended(std::uint64_t session) const {
-    return is_inherited() || session != mailbox_->session();
-  }
+  void release(NumberRange ids);
+  std::optional<RevokeReason> revoked(const DeliveredFrame& frame, std::uint64_t id) const;
+  std::stop_token stop_token(const DeliveredFrame& frame, std::uint64_t id);
+  /// See Delivery::session_ended().
+  bool has_ended(std::uint64_t id) const;
   /// Warns once on stderr that a stream ignores retry delays. Delivery::requeue() returns nothing,
   /// so it cannot report this as an error.
   void warn_of_ignored_delay();
@@ -96,11 +92,11 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   /// Records that a job's handler has returned. Returns true if the application has settled the
   /// job.
-  bool end_job(const DeliveredFrame& frame, std::uint64_t tag);
+  bool end_job(std::uint64_t id);
   /// Settles a job unless the application has done so. Releases it instead if it is revoked. May
   /// also be called on the I/O thread.
   void settle_job(const DeliveredFrame& frame, const SettledRange& outcome);
-  /// Waits until all jobs are settled, or their session has ended. Requires stop_deliveries().
+  /// Waits until all jobs are settled, or lost. Requires stop_deliveries().
   void wait_for_jobs();
 
   // ---- I/O thread
@@ -108,8 +104,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   /// Returns the consumer number that identifies this subscription in frames. It changes when a
   /// failed subscription is retried.
   std::uint64_t number() const { return number_; }
-  /// Starts a subscription under `number`, whose delivery tags begin at 1. `session` is 0 while
-  /// there is none.
+  /// Prepares a subscription under `number`. `session` is 0 while there is none.
   void restart(std::uint64_t session, std::uint64_t number);
   /// Makes next_batch() call Callbacks::on_gap after the deliveries that are buffered now.
   void report_gap();
@@ -119,13 +114,26 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void start_at(std::uint64_t offset);
   /// Buffers `frame`. Returns FRAME_ERROR if its tags are out of order.
   segue::Status deliver(DeliveredFramePtr frame);
-  /// Revokes those of the tags in `ranges` that are unsettled, and adds their sources to `stops`.
-  void revoke(const google::protobuf::RepeatedPtrField<v1::Range>& ranges, RevokeReason reason,
-              StopSources& stops);
-  /// Revokes all deliveries, and adds their sources to `stops`. Requires has_ended() for them.
-  void end_session(StopSources& stops);
-  /// Returns true if a delivery of the current session is buffered, or is taken and not settled.
-  bool has_unsettled() const;
+  /// Returns the highest id so far. Needs no lock, because only the I/O thread changes it.
+  std::uint64_t last_id() const { return ledger_.claims().last_id(); }
+  /// Revokes those of the frame's tags that are unsettled, and adds their sources to `stops`.
+  void revoke(const v1::Revoked& revoked, StopSources& stops);
+  /// Ends the subscription. Drops the buffered deliveries, and keeps the taken ones if they can be
+  /// claimed. Adds the sources of the others to `stops`.
+  void suspend(TimePoint last_heard, StopSources& stops);
+  /// Fills in the claim of the next Consume request.
+  void write_claim(v1::Claim& claim);
+  /// Lets the settlements flow, because the broker has answered the claim. A `grace` of 0 means
+  /// that it has ignored or refused the claim, which loses the kept deliveries.
+  void resume(Duration grace, TimePoint now, StopSources& stops);
+  /// Loses the kept deliveries, because their claim cannot succeed.
+  void abandon_claim(StopSources& stops);
+  /// Returns the end of the grace period, if a claim is pending.
+  std::optional<TimePoint> claim_deadline() const;
+  /// Returns true if the broker has accepted the consumer's claims.
+  bool can_claim() const;
+  /// Returns true if a delivery is buffered or held, or if the broker may lack its settlement.
+  bool has_unsettled(TimePoint last_heard) const;
   /// Returns true for a pool of workers that cannot start a job, although the broker counts none.
   bool is_saturated() const;
   void cancel(const Error& reason);
@@ -141,12 +149,12 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   /// Returns true if the application has requeued a message, and must get it again before the later
   /// messages of its group. It gets no delivery until a pause has emptied the buffer.
   bool must_rewind() const;
-  /// Returns true if the application has taken a delivery in this session, and not settled it.
+  /// Returns true if the application has taken a delivery, and not settled it.
   bool has_jobs() const;
   /// Returns true if take_outgoing() has settlements to return.
   bool has_unsent() const;
   /// Records a delivery that Get has handed to the application.
-  void note_fetched(std::uint64_t tag);
+  void note_fetched(const DeliveredFrame& frame);
 
   struct Window {
     std::uint32_t size;
@@ -174,18 +182,15 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   };
   /// Moves the unsent acks, rejects, requeues and flow-control update to `out`, and returns
   /// nullopt. If `all` is false, may defer them to build a larger batch. In that case, returns
-  /// the time at which to call again.
-  std::optional<TimePoint> take_outgoing(std::uint64_t session, TimePoint now, bool all,
-                                         Outgoing& out);
+  /// the time at which to call again. Keeps the settlements while a claim is pending.
+  std::optional<TimePoint> take_outgoing(std::uint64_t session, TimePoint now, TimePoint last_heard,
+                                         bool all, Outgoing& out);
+  /// Settles `range` for settle_confirmed(), and returns it as tags. Returns no range if it must
+  /// wait for a claim, and an error if a delivery is lost.
+  Result<std::vector<SettledRange>> take_confirmed(std::uint64_t session, const SettledRange& range,
+                                                   TimePoint now);
 
  private:
-  struct BufferedFrame {
-    DeliveredFramePtr frame;  // null marks a gap
-    std::uint32_t next = 0;   // index of the first message the application has not taken
-    std::uint32_t end = 0;    // index of the first message that was released, or the frame's count
-    std::uint64_t bytes = 0;  // this entry's share of `buffered_bytes_`
-  };
-
   /// Waits until a delivery is buffered, the consumer ends or `timeout` has passed. Reports the
   /// gaps that come before that delivery.
   void wait_for_delivery(std::unique_lock<std::mutex>& lock, std::chrono::milliseconds timeout);
@@ -193,26 +198,18 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void note_waiting(std::unique_lock<std::mutex>& lock);
   Deliveries pop(std::size_t max);
   void note_taken();
-  /// Settles deliveries of the current session. `frame` may be null. Releases the lock.
+  /// Settles the deliveries that are not lost. `frame` may be null. Releases the lock.
   void settle_locked(std::unique_lock<std::mutex>& lock, const DeliveredFrame* frame,
                      const SettledRange& range);
-  /// Queues a settlement for sending, in which the revoked deliveries are marked.
-  void collect(const SettledRange& range);
-  /// Tells the running jobs of a settlement, and moves its revocations to `frame` if that is set.
-  void note_settled(const DeliveredFrame* frame, NumberRange tags);
-  /// Forgets deliveries that the application has settled.
-  void drop_held(NumberRange tags);
-  std::optional<RevokeReason> revoked_locked(const DeliveredFrame& frame, std::uint64_t tag) const;
-  /// Returns the parts of `tags` that are buffered, or are taken and not settled.
-  std::vector<NumberRange> unsettled_within(NumberRange tags) const;
+  /// Returns true if the session has ended while the consumer had nothing left to settle.
+  bool is_stale() const { return session_ != 0 && session_ != mailbox_->session(); }
+  bool may_send(std::uint64_t session) const {
+    return session != 0 && session == session_ && !ledger_.claims().deadline();
+  }
+  std::optional<RevokeReason> revoked_locked(const DeliveredFrame& frame, std::uint64_t id) const;
   /// Releases the buffered deliveries that a pool of workers must not start: those that are
   /// revoked, and those with the key of a running job.
   void release_unstartable();
-  /// Releases the revoked jobs that only wait for confirms. Requires that none is buffered.
-  void release_revoked_jobs();
-  /// Drops the buffered deliveries that the broker has requeued, because their session has ended.
-  void drop_requeued();
-  void clear_buffer();
   /// Releases the newest buffered deliveries, until at most `kept` remain.
   void release_buffered(std::size_t kept);
   std::uint32_t prefetch_locked() const;
@@ -238,9 +235,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   mutable std::mutex mutex_;
   std::condition_variable arrived_;
-  std::deque<BufferedFrame> buffer_;
-  std::size_t buffered_messages_ = 0;
-  std::uint64_t buffered_bytes_ = 0;
+  DeliveryBuffer buffer_;
   std::uint64_t session_ = 0;
   bool has_default_prefetch_;
   std::optional<PrefetchWindow> window_;
@@ -253,10 +248,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::uint64_t received_due_ = 0;
   std::uint64_t received_reported_ = 0;
   std::uint64_t unreported_bytes_ = 0;
-  SettleCollector settled_;
-  RangeSet held_;  // the tags that the application has taken and not settled
-  Revocations revocations_;
   std::optional<RunningJobs> jobs_;  // set for a pool of workers
+  DeliveryLedger ledger_{window_, jobs_};
   bool is_paused_ = false;
   bool client_keeps_order_ = false;  // as the latest frame has stated
   bool must_rewind_ = false;

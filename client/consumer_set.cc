@@ -7,6 +7,7 @@
 
 #include "client/wire/convert.h"
 #include "common/names/rabbitmq_names.h"
+#include "common/names/reply_queue.h"
 
 namespace segue::client {
 
@@ -14,10 +15,6 @@ namespace {
 
 // The delay before retrying a subscription that failed with a transient error.
 constexpr Duration kResubscribeBackoff = std::chrono::milliseconds(200);
-
-// Limits the Settle frames that await a SettleOk, because the router treats a client with thousands
-// of queued replies as unresponsive.
-constexpr std::size_t kMaxSettlesInFlight = 1000;
 
 // The broker adds a generous transfer time to the ack deadline of a message fetched with Get. From
 // this size on, the client restarts the deadline on arrival, which removes that addition.
@@ -28,31 +25,7 @@ bool is_transient(ErrorCode code) {
          code == ErrorCode::kShardBlocked || code == ErrorCode::kTimeout;
 }
 
-RevokeReason revoke_reason(v1::RevokeReason reason) {
-  switch (reason) {
-    case v1::REVOKE_REASON_TIMED_OUT:
-      return RevokeReason::kTimedOut;
-    case v1::REVOKE_REASON_CANCELLED:
-      return RevokeReason::kCancelled;
-    case v1::REVOKE_REASON_QUEUE_DELETED:
-      return RevokeReason::kQueueDeleted;
-    default:
-      return RevokeReason::kRequeued;  // also for a reason from a newer router
-  }
-}
-
-void add_range(v1::Settle* settle, const SettledRange& range) {
-  v1::SettledTags* tags = settle->add_settled();
-  tags->mutable_tags()->set_first(range.first);
-  tags->mutable_tags()->set_last(range.last);
-  tags->set_outcome(range.outcome);
-  tags->set_delay_ms(range.delay_ms);
-  tags->set_unseen(range.unseen);
-  tags->set_was_revoked(range.was_revoked);
-  if (!range.reason.empty()) tags->set_reason(range.reason);
-}
-
-v1::Request consume_request(const ConsumerCore& core) {
+v1::Request consume_request(ConsumerCore& core) {
   v1::Request request;
   v1::Consume* consume = request.mutable_consume();
   consume->set_queue(core.queue());
@@ -64,6 +37,7 @@ v1::Request consume_request(const ConsumerCore& core) {
   consume->set_tag(core.options().tag);
   consume->set_is_worker_pool(core.is_worker_pool());
   consume->set_prefetch_is_default(core.has_default_prefetch());
+  if (!core.options().no_ack) core.write_claim(*consume->mutable_claim());
   if (const auto offset = core.next_offset()) {
     (*consume->mutable_arguments())[std::string(kStreamOffset)].set_int_value(
         static_cast<std::int64_t>(*offset));
@@ -145,6 +119,10 @@ void ConsumerSet::advance(Subscription& subscription, TimePoint now) {
     subscription.sent_prefetch = subscription.core->prefetch();
     consume.set_prefetch_count(subscription.sent_prefetch);
     consume.set_prefetch_bytes(subscription.prefetch_bytes);
+    if (subscription.is_closed) {
+      consume.set_paused(true);
+      consume.set_exclusive(false);  // its successor may have subscribed already
+    }
     if (temporary) {
       consume.set_queue(temporary->name());
       consume.set_cancel_on_restart(true);
@@ -169,9 +147,11 @@ void ConsumerSet::on_subscribe_reply(std::uint64_t number, TimePoint sent_at,
     if (!is_cancelling) advance(subscription, now_);
     return;
   }
-  if (is_cancelling) return;
-  subscription.state = Subscription::State::kActive;
   ConsumerCore& core = *subscription.core;
+  core.resume(std::chrono::milliseconds(reply->consume_ok().claim_grace_ms()), now_, stops_);
+  if (is_cancelling) return;
+  if (subscription.is_closed) return send_cancel(at, nullptr);
+  subscription.state = Subscription::State::kActive;
   if (reply->consume_ok().has_offset()) core.start_at(reply->consume_ok().offset());
   if (reply->consume_ok().prefetch_is_unlimited()) core.lift_default_prefetch();
   core.on_window_applied(subscription.sent_prefetch, now_ - sent_at);
@@ -189,11 +169,16 @@ void ConsumerSet::on_subscribe_error(Subscriptions::iterator at, const Error& er
   if (error.code == ErrorCode::kDisconnected) return;  // the next session subscribes again
   // A Consume request that timed out may still succeed at the broker, so cancel the consumer.
   if (error.code == ErrorCode::kTimeout) submit(cancel_request(at->first), now_ + request_timeout_);
+  if (error.code == ErrorCode::kContentTooLarge && subscription.core->claim_deadline()) {
+    subscription.core->resume({}, now_, stops_);  // gives up a claim that fits in no frame
+    return retry_later(at);
+  }
   if (should_retry(subscription, error)) return retry_later(at);
   fail_subscription(at, error);
 }
 
 bool ConsumerSet::should_retry(const Subscription& subscription, const Error& error) const {
+  if (subscription.is_closed && !is_claiming(*subscription.core)) return false;
   if (error.code == ErrorCode::kAccessRefused)
     return subscription.core->options().exclusive && now_ < subscription.predecessor_expires;
   if (subscription.first_reply) return false;
@@ -206,12 +191,21 @@ bool ConsumerSet::should_retry(const Subscription& subscription, const Error& er
 void ConsumerSet::retry_later(Subscriptions::iterator at) {
   auto entry = subscriptions_.extract(at);
   entry.key() = ++last_number_;
-  entry.mapped().core->restart(session_, last_number_);
+  suspend(entry.mapped(), session_, last_number_);
   entry.mapped().state = Subscription::State::kBackingOff;
-  entry.mapped().is_leaving = entry.mapped().is_saturated = false;
-  entry.mapped().unanswered_pauses = 0;
   subscriptions_.insert(std::move(entry));
   set_timer(last_number_, now_ + kResubscribeBackoff);
+}
+
+void ConsumerSet::suspend(Subscription& subscription, std::uint64_t session, std::uint64_t number) {
+  subscription.core->suspend(last_heard_, stops_);
+  subscription.core->restart(session, number);
+  subscription.is_leaving = subscription.is_saturated = false;
+  subscription.unanswered_pauses = 0;
+  // Past the deadline, a timer would cut every backoff short.
+  if (is_claiming(*subscription.core))
+    return set_timer(number, *subscription.core->claim_deadline());
+  subscription.core->abandon_claim(stops_);
 }
 
 ConsumerSet::Subscription ConsumerSet::remove(Subscriptions::iterator at) {
@@ -226,11 +220,11 @@ ConsumerSet::Subscription ConsumerSet::remove(Subscriptions::iterator at) {
 }
 
 void ConsumerSet::note_unsubscribed(const std::shared_ptr<ConsumerCore>& core) {
-  if (!core->has_unsettled()) return;
+  if (!core->has_unsettled(last_heard_)) return;
   if (unsubscribed_.size() >= prune_at_) {
-    std::erase_if(unsubscribed_, [](const auto& entry) {
+    std::erase_if(unsubscribed_, [this](const auto& entry) {
       const std::shared_ptr<ConsumerCore> known = entry.second.lock();
-      return known == nullptr || !known->has_unsettled();
+      return known == nullptr || !known->has_unsettled(last_heard_);
     });
     prune_at_ = 2 * unsubscribed_.size();
   }
@@ -238,10 +232,11 @@ void ConsumerSet::note_unsubscribed(const std::shared_ptr<ConsumerCore>& core) {
 }
 
 void ConsumerSet::fail_subscription(Subscriptions::iterator at, const Error& error) {
+  if (at->second.core->claim_deadline()) at->second.core->resume({}, now_, stops_);
   const Subscription subscription = remove(at);
   if (subscription.first_reply) {
     subscription.first_reply->set_value(error);
-  } else {
+  } else if (!subscription.is_closed) {
     subscription.core->cancel(error);
   }
 }
@@ -257,6 +252,8 @@ void ConsumerSet::run_timers(TimePoint now) {
     timers_.erase(timers_.begin());
     if (at == subscriptions_.end()) continue;
     Subscription& subscription = at->second;
+    if (subscription.core->claim_deadline().value_or(TimePoint::max()) <= now)
+      subscription.core->abandon_claim(stops_);
     if (subscription.state == Subscription::State::kBackingOff) {
       advance(subscription, now);
     } else if (subscription.first_reply && session_ == 0 && subscription.deadline <= now) {
@@ -270,15 +267,31 @@ void ConsumerSet::run_timers(TimePoint now) {
 }
 
 void ConsumerSet::cancel(const ConsumerCore& consumer, TimePoint now, const Done& done) {
-  const auto forget = [this, number = consumer.number(), done](const Result<v1::Reply>&) {
-    if (const auto at = subscriptions_.find(number); at != subscriptions_.end()) remove(at);
-    done->set_value({});
-  };
+  now_ = now;
   const auto at = subscriptions_.find(consumer.number());
-  if (at == subscriptions_.end() || session_ == 0) return forget(v1::Reply());
+  if (at == subscriptions_.end()) return done->set_value({});
+  at->second.is_closed = true;
+  // A pending claim continues, and on_subscribe_reply() then cancels the consumer.
+  if (!consumer.claim_deadline()) {
+    if (session_ != 0) return send_cancel(at, done);
+    remove(at);
+  }
+  done->set_value({});
+}
+
+void ConsumerSet::send_cancel(Subscriptions::iterator at, const Done& done) {
   at->second.state = Subscription::State::kCancelling;
   // The broker replies to Cancel after the consumer's last delivery.
-  submit(cancel_request(consumer.number()), now + request_timeout_, forget);
+  submit(cancel_request(at->first), now_ + request_timeout_,
+         [this, number = at->first, done](const Result<v1::Reply>& reply) {
+           const auto cancelled = subscriptions_.find(number);
+           // After a disconnect, end_session() decides whether the consumer must claim.
+           if (cancelled != subscriptions_.end() &&
+               (reply || reply.error().code != ErrorCode::kDisconnected)) {
+             remove(cancelled).core->requeue_buffered();
+           }
+           if (done) done->set_value({});
+         });
 }
 
 // ---- prefetch limits
@@ -286,7 +299,7 @@ void ConsumerSet::cancel(const ConsumerCore& consumer, TimePoint now, const Done
 void ConsumerSet::set_prefetch(ConsumerCore& consumer, std::uint32_t messages, std::uint64_t bytes,
                                TimePoint now, const Done& done) {
   const auto at = subscriptions_.find(consumer.number());
-  if (at == subscriptions_.end()) {
+  if (at == subscriptions_.end() || at->second.is_closed) {
     done->set_value(Error{ErrorCode::kClosed, {}, "the consumer is closed or cancelled"});
     return;
   }
@@ -352,7 +365,8 @@ void ConsumerSet::on_resize_reply(std::uint64_t number, std::uint32_t size, Time
 void ConsumerSet::pause(const google::protobuf::RepeatedField<std::uint64_t>& numbers) {
   for (const std::uint64_t number : numbers) {
     const auto at = subscriptions_.find(number);
-    if (at != subscriptions_.end() && !std::exchange(at->second.is_leaving, true))
+    if (at != subscriptions_.end() && !at->second.is_closed &&
+        !std::exchange(at->second.is_leaving, true))
       empty_buffer(number);
   }
 }
@@ -365,7 +379,7 @@ void ConsumerSet::resume() {
 
 void ConsumerSet::empty_buffer(std::uint64_t number) {
   const auto at = subscriptions_.find(number);
-  if (at == subscriptions_.end()) return;
+  if (at == subscriptions_.end() || at->second.is_closed) return;
   Subscription& subscription = at->second;
   subscription.core->set_paused(true);
   ++subscription.unanswered_pauses;
@@ -395,14 +409,24 @@ void ConsumerSet::resume_unless_paused(std::uint64_t number, Subscription& subsc
          TimePoint::max());
 }
 
-bool ConsumerSet::has_jobs() const {
-  return polled_->has_jobs() || std::ranges::any_of(subscriptions_, [](const auto& entry) {
-           return entry.second.core->has_jobs();
+bool ConsumerSet::has_jobs(bool counts_claimable) const {
+  return polled_->has_jobs() || std::ranges::any_of(subscriptions_, [&](const auto& entry) {
+           const ConsumerCore& core = *entry.second.core;
+           return core.has_jobs() && (counts_claimable || !core.can_claim());
          });
 }
 
+bool ConsumerSet::reads_temporary_queue() const {
+  // The router has asked to pause all other consumers.
+  return std::ranges::any_of(subscriptions_, [this](const auto& entry) {
+    const ConsumerCore& core = *entry.second.core;
+    return entry.second.temporary || (is_active(core) && !entry.second.is_leaving &&
+                                      !core.can_claim() && !is_reply_queue(core.queue()));
+  });
+}
+
 bool ConsumerSet::is_settling() const {
-  return !unsent_.empty() || !unanswered_.empty() || polled_->has_unsent() ||
+  return settles_.has_unsent() || settles_.awaits_reply() || polled_->has_unsent() ||
          std::ranges::any_of(subscriptions_,
                              [](const auto& entry) { return entry.second.core->has_unsent(); });
 }
@@ -424,17 +448,16 @@ void ConsumerSet::begin_session(std::uint64_t session, Duration heartbeat, TimeP
 void ConsumerSet::end_session(const Error& reason) {
   // A failed connection attempt changes nothing.
   if (std::exchange(session_, 0) == 0) return;
-  has_unconfirmed_settles_ = false;
-  mailbox_->set_session(0);
-  polled_->end_session(stops_);
+  polled_->suspend(last_heard_, stops_);
   for (const auto& [number, known] : std::exchange(unsubscribed_, {})) {
-    if (const std::shared_ptr<ConsumerCore> core = known.lock()) core->end_session(stops_);
+    const std::shared_ptr<ConsumerCore> core = known.lock();
+    if (core == nullptr || !core->has_unsettled(last_heard_)) continue;
+    Subscription& subscription = subscriptions_[++last_number_];
+    subscription.core = core;
+    subscription.is_closed = true;
   }
   for (auto& [number, subscription] : subscriptions_) {
-    subscription.core->end_session(stops_);
-    subscription.core->restart(0, number);
-    subscription.is_leaving = subscription.is_saturated = false;
-    subscription.unanswered_pauses = 0;
+    suspend(subscription, 0, number);
     subscription.state = Subscription::State::kSubscribing;
     // A subscribe() call that is still waiting must be able to time out before the reconnect.
     if (subscription.first_reply) set_timer(number, subscription.deadline);
@@ -443,17 +466,18 @@ void ConsumerSet::end_session(const Error& reason) {
     subscription.predecessor_expires = now_ + 3 * heartbeat_ + request_timeout_;
     if (subscription.temporary) subscription.temporary->reset();
   }
-  const Error lost{
-      ErrorCode::kDisconnected, reason.entity,
-      "the connection was lost before the ack was confirmed; the messages may be redelivered: " +
-          reason.text};
-  auto unanswered = std::move(unanswered_);
-  unanswered_.clear();
-  for (const auto& [id, settled] : unanswered) settled(lost);
-  auto unsent = std::move(unsent_);
-  unsent_.clear();
-  for (const ConfirmedSettle& settle : unsent) settle.settled(lost);
-  if (const Done done = std::exchange(flush_, nullptr)) done->set_value(lost);
+  std::erase_if(subscriptions_, [this](const auto& entry) {
+    return entry.second.is_closed && !is_claiming(*entry.second.core);
+  });
+  // Only now, because a kept delivery would otherwise appear to have ended for a moment.
+  mailbox_->set_session(0);
+  settles_.end_session(reason);
+  fail_lost_settlements();
+}
+
+void ConsumerSet::fail_lost_settlements() {
+  settles_.send_confirmed(0, now_, nullptr);
+  send_settlements(now_, nullptr);
 }
 
 void ConsumerSet::close(const Error& reason) {
@@ -462,11 +486,13 @@ void ConsumerSet::close(const Error& reason) {
   subscriptions_.clear();
   for (auto& [number, subscription] : subscriptions) {
     if (subscription.first_reply) subscription.first_reply->set_value(reason);
-    if (reason.code != ErrorCode::kClosed) subscription.core->cancel(reason);
+    subscription.core->resume({}, now_, stops_);
+    if (reason.code != ErrorCode::kClosed && !subscription.is_closed)
+      subscription.core->cancel(reason);
     subscription.core->close(reason);
   }
   polled_->close(reason);
-  dirty_.clear();
+  fail_lost_settlements();
 }
 
 // ---- deliveries
@@ -478,7 +504,7 @@ segue::Status ConsumerSet::on_deliver(IncomingDeliver deliver, SharedBytes bodie
   if (at == subscriptions_.end()) return segue::Status::ok();
   const std::shared_ptr<ConsumerCore>& core = at->second.core;
   segue::Result<DeliveredFramePtr> frame =
-      DeliveredFrame::make(core, session_, std::move(deliver), std::move(bodies));
+      DeliveredFrame::make(core, std::move(deliver), std::move(bodies));
   if (!frame.is_ok()) return frame.status();
   return core->deliver(*std::move(frame));
 }
@@ -491,8 +517,6 @@ Result<std::optional<Delivery>> ConsumerSet::polled(const v1::GetOk& reply,
     core = make_polled(no_ack);
     core->restart(session_, reply.consumer());
   }
-  core->note_fetched(reply.tag());
-  if (core != polled_) note_unsubscribed(core);
   IncomingDeliver deliver;
   // A no_ack delivery has no tag, so use a placeholder.
   deliver.first_tag = no_ack ? 1 : reply.tag();
@@ -502,8 +526,10 @@ Result<std::optional<Delivery>> ConsumerSet::polled(const v1::GetOk& reply,
   deliver.delivery_count.assign(reply.batch().delivery_count().begin(),
                                 reply.batch().delivery_count().end());
   const segue::Result<DeliveredFramePtr> frame =
-      DeliveredFrame::make(std::move(core), session_, std::move(deliver), bodies);
+      DeliveredFrame::make(core, std::move(deliver), bodies);
   if (!frame.is_ok()) return from_status(frame.status());
+  core->note_fetched(**frame);
+  if (core != polled_) note_unsubscribed(core);
   const Delivery delivery = (*frame)->view(0, 1)[0];
   if (bodies.size() >= kLargeGetBytes) delivery.extend();
   return std::optional<Delivery>(delivery);
@@ -529,37 +555,18 @@ void ConsumerSet::on_revoked(const v1::Revoked& revoked) {
   } else if (const auto old = unsubscribed_.find(revoked.consumer()); old != unsubscribed_.end()) {
     core = old->second.lock();
   }
-  if (core != nullptr) core->revoke(revoked.tags(), revoke_reason(revoked.reason()), stops_);
+  if (core != nullptr) core->revoke(revoked, stops_);
 }
 
 // ---- settling
 
-void ConsumerSet::settle_confirmed(std::uint64_t consumer, std::uint64_t session,
-                                   SettledRange range, Done done) {
-  if (session != session_ || session_ == 0) {
-    done->set_value(
-        Error{ErrorCode::kDisconnected,
-              {},
-              "the connection was lost after this delivery; the message will be redelivered"});
-    return;
-  }
-  unsent_.push_back({consumer, range, [done](const Status& status) { done->set_value(status); }});
+void ConsumerSet::settle_confirmed(std::shared_ptr<ConsumerCore> consumer, SettledRange range,
+                                   Done done) {
+  settles_.add_confirmed(std::move(consumer), std::move(range), std::move(done));
 }
 
 void ConsumerSet::flush(Done done) {
-  if (session_ == 0) {
-    done->set_value({});
-  } else {
-    flush_ = std::move(done);
-  }
-}
-
-void ConsumerSet::on_settle_ok(const v1::SettleOk& reply) {
-  const auto at = unanswered_.find(reply.confirm_id());
-  if (at == unanswered_.end()) return;
-  const Settled settled = std::move(at->second);
-  unanswered_.erase(at);
-  settled(reply.has_error() ? Status(from_wire(reply.error())) : Status());
+  flush_ = std::move(done);
 }
 
 void ConsumerSet::poll(TimePoint now, LinkWriter* writer) {
@@ -567,33 +574,34 @@ void ConsumerSet::poll(TimePoint now, LinkWriter* writer) {
   deadline_.reset();
   run_timers(now);
   send_settlements(now, writer);
-  if (writer == nullptr) return;
-  while (!unsent_.empty() && unanswered_.size() < kMaxSettlesInFlight) {
-    ConfirmedSettle& settle = unsent_.front();
-    send_settle(settle.consumer, {settle.range}, std::move(settle.settled), *writer);
-    unsent_.pop_front();
-  }
+  settles_.send_confirmed(session_, now, writer);
 }
 
 void ConsumerSet::send_settlements(TimePoint now, LinkWriter* writer) {
   auto added = mailbox_->take_dirty();
   dirty_.insert(dirty_.end(), std::make_move_iterator(added.begin()),
                 std::make_move_iterator(added.end()));
-  // A flush starts only after the acks from all ack_confirmed() calls have been sent.
+  // A flush starts only after the acks from all ack_confirmed() calls have been sent, and after the
+  // claims for which settlements wait.
+  const auto awaits_claim = [this](const auto& entry) {
+    return is_claiming(*entry.second.core) && entry.second.core->has_unsent();
+  };
   const Done flush =
-      writer != nullptr && unsent_.empty() ? std::exchange(flush_, nullptr) : nullptr;
+      flush_ && !settles_.has_unsent() && std::ranges::none_of(subscriptions_, awaits_claim)
+          ? std::exchange(flush_, nullptr)
+          : nullptr;
   // A request or a confirmed ack must not overtake the settlements that are waiting to be batched.
-  const bool all = flush != nullptr || requests_.has_waiting() || !unsent_.empty();
+  const bool all = flush != nullptr || requests_.has_waiting() || settles_.has_unsent();
   std::erase_if(dirty_, [&](const std::shared_ptr<ConsumerCore>& core) {
     ConsumerCore::Outgoing out;
     const std::optional<TimePoint> later =
-        core->take_outgoing(writer == nullptr ? 0 : session_, now, all, out);
+        core->take_outgoing(writer == nullptr ? 0 : session_, now, last_heard_, all, out);
     if (later) note_deadline(*later);
     // These must follow take_outgoing(), after which further activity marks the consumer again.
-    if (core->must_rewind()) empty_buffer(core->number());
+    if (core->must_rewind() && is_active(*core)) empty_buffer(core->number());
     adjust_window(core->number(), now);
     if (writer == nullptr) return true;
-    if (!out.settled.empty()) send_settle(core->number(), out.settled, nullptr, *writer);
+    if (!out.settled.empty()) settles_.send(core->number(), out.settled, *writer);
     if (out.received != 0) {
       v1::ClientFrame frame;
       frame.mutable_received()->set_consumer(core->number());
@@ -602,36 +610,7 @@ void ConsumerSet::send_settlements(TimePoint now, LinkWriter* writer) {
     }
     return !later;
   });
-  if (!flush) return;
-  if (!std::exchange(has_unconfirmed_settles_, false)) return flush->set_value({});
-  // The router reads in order, so its reply to an empty Settle covers the earlier ones.
-  send_settle(0, {}, [flush](const Status&) { flush->set_value({}); }, *writer);
-}
-
-void ConsumerSet::send_settle(std::uint64_t consumer, const std::vector<SettledRange>& ranges,
-                              Settled settled, LinkWriter& writer) {
-  v1::ClientFrame frame;
-  v1::Settle* settle = frame.mutable_settle();
-  settle->set_consumer(consumer);
-  // Reasons could otherwise exceed a router's smallest frame limit, 64 KiB.
-  constexpr std::size_t kMaxReasonBytesPerFrame = 32 << 10;
-  std::size_t reason_bytes = 0;
-  for (const SettledRange& range : ranges) {
-    if (reason_bytes > kMaxReasonBytesPerFrame) {
-      writer.send(frame);
-      settle->clear_settled();
-      reason_bytes = 0;
-    }
-    add_range(settle, range);
-    reason_bytes += range.reason.empty() ? 0 : range.reason.size() + 32;
-  }
-  if (settled) {
-    settle->set_confirm_id(++last_confirm_id_);
-    unanswered_.emplace(last_confirm_id_, std::move(settled));
-  } else {
-    has_unconfirmed_settles_ = true;
-  }
-  writer.send(frame);
+  if (flush) settles_.flush(flush, writer);
 }
 
 void ConsumerSet::note_deadline(TimePoint at) {

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <future>
 #include <map>
@@ -13,12 +12,14 @@
 #include "client/consumer_core.h"
 #include "client/link/link_writer.h"
 #include "client/link/request_table.h"
+#include "client/settle_sender.h"
 #include "client/temporary_queue.h"
 
 namespace segue::client {
 
 /// Manages a connection's consumers on the I/O thread. Dispatches their deliveries and sends their
-/// acks, rejects and requeues. Subscribes them again after a reconnect.
+/// acks, rejects and requeues. Subscribes them again after a reconnect, and claims their
+/// deliveries.
 class ConsumerSet final : public ConsumerOwner {
  public:
   using Done = std::shared_ptr<std::promise<Status>>;
@@ -39,28 +40,34 @@ class ConsumerSet final : public ConsumerOwner {
   void cancel(const ConsumerCore& consumer, TimePoint now, const Done& done);
   void set_prefetch(ConsumerCore& consumer, std::uint32_t messages, std::uint64_t bytes,
                     TimePoint now, const Done& done);
-  void settle_confirmed(std::uint64_t consumer, std::uint64_t session, SettledRange range,
+  void settle_confirmed(std::shared_ptr<ConsumerCore> consumer, SettledRange range,
                         Done done) override;
   /// Sends all pending acks, rejects and requeues. Completes `done` when the router has read them
-  /// and all earlier ones, or when the session ends.
+  /// and all earlier ones, or when the session ends. Waits for the claims that they need.
   void flush(Done done);
 
   /// Starts no further job on the consumers with these numbers, and releases their buffered
   /// deliveries. That lasts until resume(), or until the session ends.
   void pause(const google::protobuf::RepeatedField<std::uint64_t>& numbers);
   void resume();
-  /// Returns true while the application holds a delivery that it has not settled.
-  bool has_jobs() const;
+  /// Returns true while the application holds a delivery that it has not settled. Ignores those
+  /// that a claim can keep, unless `counts_claimable` is set.
+  bool has_jobs(bool counts_claimable) const;
+  /// Returns true if a consumer reads a temporary or exclusive queue, other than the reply queue.
+  /// Requires pause().
+  bool reads_temporary_queue() const;
   /// Returns true while a settlement has not been sent, or awaits its confirmation.
   bool is_settling() const;
 
   /// Sets the time for the calls that do not take one.
   void set_now(TimePoint now) { now_ = now; }
+  /// Records that a frame has arrived. The grace period for claims is counted from the last one.
+  void on_heard(TimePoint now) { last_heard_ = now; }
   void begin_session(std::uint64_t session, Duration heartbeat, TimePoint now);
   void end_session(const Error& reason);
   /// Dispatches a Deliver frame to its consumer. Returns FRAME_ERROR if it is malformed.
   segue::Status on_deliver(IncomingDeliver deliver, SharedBytes bodies);
-  void on_settle_ok(const v1::SettleOk& reply);
+  void on_settle_ok(const v1::SettleOk& reply) { settles_.on_settle_ok(reply); }
   void on_cancelled(const v1::ConsumerCancelled& cancelled);
   void on_revoked(const v1::Revoked& revoked);
   /// Returns the sources of the stop tokens of the deliveries revoked since the previous call.
@@ -79,7 +86,6 @@ class ConsumerSet final : public ConsumerOwner {
   void close(const Error& reason);
 
  private:
-  using Settled = std::function<void(const Status&)>;
   struct Subscription {
     enum class State {
       kSubscribing,  // a request is in flight, or waits for a session
@@ -96,6 +102,7 @@ class ConsumerSet final : public ConsumerOwner {
     TimePoint predecessor_expires{};
     std::uint32_t sent_prefetch = 0;
     std::uint64_t prefetch_bytes = 0;
+    bool is_closed = false;     // exists only to claim deliveries, and is then cancelled
     bool is_resizing = false;   // a Qos request for the prefetch window is in flight
     bool is_leaving = false;    // the router has asked the client to move
     bool is_saturated = false;  // see ConsumerCore::is_saturated()
@@ -112,9 +119,14 @@ class ConsumerSet final : public ConsumerOwner {
   bool should_retry(const Subscription& subscription, const Error& error) const;
   /// Subscribes again after a backoff, under a new number, because a router accepts each only once.
   void retry_later(Subscriptions::iterator at);
+  /// Ends a subscription at the broker's side, and starts the grace period for its claim.
+  void suspend(Subscription& subscription, std::uint64_t session, std::uint64_t number);
+  /// Returns true if the consumer's claim is pending and can still succeed.
+  bool is_claiming(const ConsumerCore& core) const { return core.claim_deadline() > now_; }
+  void send_cancel(Subscriptions::iterator at, const Done& done);
   /// Forgets a subscription and deletes its temporary queue.
   Subscription remove(Subscriptions::iterator at);
-  /// Keeps track of a consumer that has no subscription, while its deliveries can be revoked.
+  /// Keeps track of a consumer that has no subscription, while it has something to settle.
   void note_unsubscribed(const std::shared_ptr<ConsumerCore>& core);
   void fail_subscription(Subscriptions::iterator at, const Error& error);
   /// Sends the size of a consumer's prefetch window to the broker, if it has changed. Pauses a pool
@@ -133,8 +145,8 @@ class ConsumerSet final : public ConsumerOwner {
   void set_timer(std::uint64_t number, TimePoint at);
   void run_timers(TimePoint now);
   void note_deadline(TimePoint at);
-  void send_settle(std::uint64_t consumer, const std::vector<SettledRange>& ranges, Settled settled,
-                   LinkWriter& writer);
+  /// Ends the calls that wait for settlements which no later session can send.
+  void fail_lost_settlements();
 
   RequestTable& requests_;
   const std::shared_ptr<IoMailbox> mailbox_;
@@ -143,6 +155,7 @@ class ConsumerSet final : public ConsumerOwner {
   std::uint64_t session_ = 0;
   Duration heartbeat_{};
   TimePoint now_{};
+  TimePoint last_heard_{};
   std::uint64_t last_number_ = 0;
   Subscriptions subscriptions_;
   // The consumers that had unsettled deliveries when their subscriptions ended, by number.
@@ -151,15 +164,7 @@ class ConsumerSet final : public ConsumerOwner {
   StopSources stops_;
   std::multimap<TimePoint, std::uint64_t> timers_;
   std::vector<std::shared_ptr<ConsumerCore>> dirty_;
-  struct ConfirmedSettle {
-    std::uint64_t consumer;
-    SettledRange range;
-    Settled settled;
-  };
-  std::deque<ConfirmedSettle> unsent_;  // ack_confirmed() calls that are not sent yet
-  std::uint64_t last_confirm_id_ = 0;
-  std::map<std::uint64_t, Settled> unanswered_;
-  bool has_unconfirmed_settles_ = false;  // in this session, since the last flush
+  SettleSender settles_;
   Done flush_;
   std::optional<TimePoint> deadline_;
 };

@@ -21,7 +21,7 @@ segue::Status malformed_delivery(std::string text) {
 }  // namespace
 
 segue::Result<DeliveredFramePtr> DeliveredFrame::make(std::shared_ptr<ConsumerCore> consumer,
-                                                      std::uint64_t session,
+
                                                       IncomingDeliver deliver, SharedBytes bodies) {
   segue::Result<MessageBatchPtr> batch =
       MessageBatch::parse(std::move(deliver.messages), std::move(bodies));
@@ -39,9 +39,10 @@ segue::Result<DeliveredFramePtr> DeliveredFrame::make(std::shared_ptr<ConsumerCo
     }
   }
   auto frame = std::shared_ptr<DeliveredFrame>(new DeliveredFrame());
+  const std::uint64_t last_id = consumer->last_id();
+  frame->run_ = {
+      {last_id + 1, last_id + count}, deliver.first_tag, deliver.source, deliver.first_ticket};
   frame->consumer_ = std::move(consumer);
-  frame->session_ = session;
-  frame->first_tag_ = deliver.first_tag;
   frame->client_keeps_order_ = deliver.client_keeps_order;
   frame->batch_ = *std::move(batch);
   frame->redelivered_ = std::move(deliver.redelivered);
@@ -72,9 +73,9 @@ const MessageHeader& DeliveredFrame::header(std::uint32_t message) const {
   return *expected;
 }
 
-void DeliveredFrame::keep_revocation(std::uint64_t tag, RevokeReason reason) const {
+void DeliveredFrame::keep_revocation(std::uint64_t id, RevokeReason reason) const {
   revocations_.resize(count());
-  revocations_[tag - first_tag_] = reason;
+  revocations_[id - run_.ids.first] = reason;
 }
 
 // ---- the public views
@@ -94,6 +95,9 @@ const Properties& Delivery::properties() const {
 std::uint64_t Delivery::tag() const {
   return frame_->tag(index_);
 }
+std::uint64_t Delivery::id() const {
+  return frame_->id(index_);
+}
 bool Delivery::redelivered() const {
   return frame_->redelivered(index_);
 }
@@ -105,22 +109,22 @@ std::optional<std::uint64_t> Delivery::offset() const {
 }
 
 bool Delivery::session_ended() const {
-  return frame_->consumer().has_ended(frame_->session());
+  return frame_->consumer().has_ended(id());
 }
 
 std::optional<RevokeReason> Delivery::revoked() const {
-  return frame_->consumer().revoked(*frame_, tag());
+  return frame_->consumer().revoked(*frame_, id());
 }
 std::stop_token Delivery::stop_token() const {
-  return frame_->consumer().stop_token(*frame_, tag());
+  return frame_->consumer().stop_token(*frame_, id());
 }
 
 void Delivery::ack() const {
-  frame_->consumer().settle(*frame_, {tag(), tag(), v1::OUTCOME_ACK});
+  frame_->consumer().settle(*frame_, {id(), id(), v1::OUTCOME_ACK});
 }
 void Delivery::reject(std::string_view reason) const {
   frame_->consumer().settle(*frame_,
-                            {tag(), tag(), v1::OUTCOME_REJECT, 0, false, failure_reason(reason)});
+                            {id(), id(), v1::OUTCOME_REJECT, 0, false, failure_reason(reason)});
 }
 void Delivery::requeue(std::string_view reason) const {
   requeue(std::chrono::milliseconds(0), reason);
@@ -129,16 +133,16 @@ void Delivery::requeue(std::chrono::milliseconds delay, std::string_view reason)
   const auto ms = static_cast<std::uint64_t>(std::max<std::int64_t>(delay.count(), 0));
   if (ms > 0 && offset()) frame_->consumer().warn_of_ignored_delay();
   frame_->consumer().settle(*frame_,
-                            {tag(), tag(), v1::OUTCOME_REQUEUE, ms, false, failure_reason(reason)});
+                            {id(), id(), v1::OUTCOME_REQUEUE, ms, false, failure_reason(reason)});
 }
 void Delivery::release() const {
-  frame_->consumer().settle(*frame_, {tag(), tag(), v1::OUTCOME_RELEASE});
+  frame_->consumer().settle(*frame_, {id(), id(), v1::OUTCOME_RELEASE});
 }
 void Delivery::extend() const {
-  frame_->consumer().settle(*frame_, {tag(), tag(), v1::OUTCOME_EXTEND});
+  frame_->consumer().settle(*frame_, {id(), id(), v1::OUTCOME_EXTEND});
 }
 std::future<Status> Delivery::ack_confirmed() const {
-  return frame_->consumer().settle_confirmed(*frame_, {tag(), tag(), v1::OUTCOME_ACK});
+  return frame_->consumer().settle_confirmed(*frame_, {id(), id(), v1::OUTCOME_ACK});
 }
 
 Delivery Deliveries::operator[](std::size_t index) const {
@@ -155,7 +159,7 @@ void Deliveries::settle(Settle how) const {
                               : how == Settle::kRequeue ? v1::OUTCOME_REQUEUE
                               : how == Settle::kRelease ? v1::OUTCOME_RELEASE
                                                         : v1::OUTCOME_EXTEND;
-  const std::uint64_t first = frame_->tag(first_);
+  const std::uint64_t first = frame_->id(first_);
   frame_->consumer().settle(*frame_, {first, first + count_ - 1, outcome});
 }
 
@@ -165,7 +169,7 @@ std::future<Status> Deliveries::ack_confirmed() const {
     nothing.set_value({});
     return nothing.get_future();
   }
-  const std::uint64_t first = frame_->tag(first_);
+  const std::uint64_t first = frame_->id(first_);
   return frame_->consumer().settle_confirmed(*frame_, {first, first + count_ - 1, v1::OUTCOME_ACK});
 }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <vector>
 
+#include "client/jobs/claims.h"
 #include "client/wire/frame_reader.h"
 #include "common/messages/message_batch.h"
 #include "segue/delivery.h"
@@ -19,23 +20,22 @@ class ConsumerCore;
 /// immutable except for its lazily parsed headers and the reasons of its revocations.
 class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
  public:
-  /// Validates the frame's tags and counts. `session` is the session in which it arrived.
+  /// Validates the frame's tags and counts. Its ids follow those that `consumer` has recorded.
   static segue::Result<std::shared_ptr<const DeliveredFrame>> make(
-      std::shared_ptr<ConsumerCore> consumer, std::uint64_t session, IncomingDeliver deliver,
-      SharedBytes bodies);
+      std::shared_ptr<ConsumerCore> consumer, IncomingDeliver deliver, SharedBytes bodies);
   ~DeliveredFrame();
 
   std::uint32_t count() const { return batch_->count(); }
   std::uint64_t body_bytes() const { return batch_->bodies().size(); }
-  std::uint64_t first_tag() const { return first_tag_; }
-  std::uint64_t last_tag() const { return first_tag_ + count() - 1; }
+  /// Returns the ids, tags and tickets that the messages had on arrival.
+  const Claims::Run& run() const { return run_; }
   /// See v1::DeliveryBatch.
   bool client_keeps_order() const { return client_keeps_order_; }
-  std::uint64_t session() const { return session_; }
   ConsumerCore& consumer() const { return *consumer_; }
 
   std::string_view body(std::uint32_t message) const { return batch_->body(message); }
-  std::uint64_t tag(std::uint32_t message) const { return first_tag_ + message; }
+  std::uint64_t tag(std::uint32_t message) const { return run_.first_tag + message; }
+  std::uint64_t id(std::uint32_t message) const { return run_.ids.first + message; }
   bool redelivered(std::uint32_t message) const {
     return !redelivered_.empty() && redelivered_[message] != 0;
   }
@@ -57,17 +57,16 @@ class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
 
   // The consumer forgets a revocation when the delivery is settled, and the frame then keeps its
   // reason. These two functions require the consumer's lock.
-  void keep_revocation(std::uint64_t tag, RevokeReason reason) const;
-  std::optional<RevokeReason> kept_revocation(std::uint64_t tag) const {
-    return revocations_.empty() ? std::nullopt : revocations_[tag - first_tag_];
+  void keep_revocation(std::uint64_t id, RevokeReason reason) const;
+  std::optional<RevokeReason> kept_revocation(std::uint64_t id) const {
+    return revocations_.empty() ? std::nullopt : revocations_[id - run_.ids.first];
   }
 
  private:
   DeliveredFrame() = default;
 
   std::shared_ptr<ConsumerCore> consumer_;
-  std::uint64_t session_ = 0;
-  std::uint64_t first_tag_ = 0;
+  Claims::Run run_;
   bool client_keeps_order_ = false;
   MessageBatchPtr batch_;
   std::vector<std::uint32_t> redelivered_;

@@ -23,11 +23,11 @@ void Departure::poll(TimePoint now) {
     return reset();
   }
   if (!defers_work_) defers_until_ = now + kMaxDeferral;
-  defer_work(!parts_.consumers.has_jobs() && now < defers_until_);
+  defer_work(!awaits_jobs() && now < defers_until_);
 }
 
 bool Departure::is_complete() const {
-  return defers_work_ && !parts_.consumers.has_jobs() && !parts_.consumers.is_settling() &&
+  return defers_work_ && !awaits_jobs() && !parts_.consumers.is_settling() &&
          !parts_.calls.awaits_reply() && !parts_.requests.awaits_reply() &&
          parts_.publishes.has_stopped();
 }
@@ -35,6 +35,12 @@ bool Departure::is_complete() const {
 void Departure::reset() {
   deadline_.reset();
   defer_work(false);
+}
+
+bool Departure::awaits_jobs() const {
+  // A claim keeps a job, but not the queue in which the job may expect a message.
+  return parts_.consumers.has_jobs(parts_.calls.awaits_reply() ||
+                                   parts_.consumers.reads_temporary_queue());
 }
 
 void Departure::defer_work(bool defers) {

@@ -12,10 +12,10 @@ namespace segue::client {
 
 /// Winds down the work of a session whose router has sent v1::Reconnect.
 ///
-/// Consumers and gets pause at once. While the application still holds deliveries, its jobs can use
-/// the connection as usual. After that, new calls, requests and publishes wait for the next
-/// session, and the earlier ones get their answers. New work waits for at most a second, because an
-/// answer may never come. Used only on the I/O thread.
+/// Consumers and gets pause at once. While the application holds deliveries that the next session
+/// cannot claim, its jobs can use the connection as usual. After that, new calls, requests and
+/// publishes wait for the next session, and the earlier ones get their answers. New work waits for
+/// at most a second, because an answer may never come. Used only on the I/O thread.
 class Departure {
  public:
   struct Parts {
@@ -42,6 +42,8 @@ class Departure {
   const std::string& reason() const { return reason_; }
 
  private:
+  /// Returns true while the application holds a delivery for which the session must stay.
+  bool awaits_jobs() const;
   void defer_work(bool defers);
 
   const Parts parts_;

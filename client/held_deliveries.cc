@@ -10,23 +10,22 @@ HeldDeliveries::~HeldDeliveries() = default;
 
 void HeldDeliveries::add(const Delivery& delivery) {
   const DeliveredFrame& frame = *delivery.frame_;
-  if (frame.session() != session_) {
+  if (&frame.consumer() != consumer_.get()) {
     clear();
-    session_ = frame.session();
     consumer_ = frame.consumer().shared_from_this();
   }
   ++size_;
-  const std::uint64_t tag = delivery.tag();
-  if (!held_.empty() && held_.back().last + 1 == tag) {
-    held_.back().last = tag;
+  const std::uint64_t id = delivery.id();
+  if (!held_.empty() && held_.back().last + 1 == id) {
+    held_.back().last = id;
   } else {
-    held_.push_back({tag, tag});
+    held_.push_back({id, id});
   }
 }
 
 void HeldDeliveries::release() {
-  for (const Tags& tags : held_) {
-    consumer_->release(session_, {tags.first, tags.last});
+  for (const Ids& ids : held_) {
+    consumer_->release({ids.first, ids.last});
   }
   clear();
 }

@@ -16,6 +16,9 @@ std::uint32_t valid_window(std::uint64_t size) {
 
 }  // namespace
 
+PrefetchWindow::PrefetchWindow(const RangeSet& held)
+    : size_(valid_window(held.count())), admitted_(size_), held_(held) {}
+
 void PrefetchWindow::on_taken(NumberRange tags) {
   held_.add(tags);
   waiting_ = false;

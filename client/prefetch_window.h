@@ -19,6 +19,9 @@ class PrefetchWindow {
  public:
   static constexpr std::uint32_t kMaxSize = 500;
 
+  /// Starts with room for the deliveries that the application holds from an earlier session.
+  explicit PrefetchWindow(const RangeSet& held = {});
+
   /// Returns the limit on unsettled deliveries, which is from 1 to kMaxSize.
   std::uint32_t size() const { return size_; }
   /// Returns the number of deliveries that the application has taken and not settled.
@@ -48,9 +51,9 @@ class PrefetchWindow {
  private:
   void end_period(TimePoint now, std::uint64_t buffered);
 
-  std::uint32_t size_ = 1;
-  std::uint32_t admitted_ = 1;  // the largest limit under which the next delivery may be sent
-  RangeSet held_;               // delivery tags
+  std::uint32_t size_;
+  std::uint32_t admitted_;  // the largest limit under which the next delivery may be sent
+  RangeSet held_;           // see Claims for these ids
   bool waiting_ = false;
   std::uint64_t settled_since_update_ = 0;
   std::uint64_t settled_in_period_ = 0;

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/job_publishes.h"
+#include "client/jobs/job_publishes.h"
 #include "segue/publisher.h"
 
 namespace segue::client {

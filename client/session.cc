@@ -63,6 +63,7 @@ void Session::fail(ErrorCode code, std::string text) {
 void Session::on_message(const WireMessage& message, TimePoint now) {
   if (phase_ == Phase::kNone || failure_) return;
   writer_->set_now(now);
+  parts_.consumers.on_heard(now);
   if (message.malformed || !read_frame(message.header, incoming_)) {
     fail(ErrorCode::kFrameError,
          "received a malformed frame; check that the endpoint belongs to a router, not to a node "
@@ -230,10 +231,10 @@ TimePoint Session::deadline(TimePoint now) const {
   return at;
 }
 
-void Session::send_close() {
+void Session::send_close(bool will_claim) {
   if (phase_ != Phase::kReady || failure_) return;
   v1::ClientFrame frame;
-  frame.mutable_close();
+  frame.mutable_close()->set_will_claim(will_claim);
   writer_->send(frame);
 }
 

@@ -52,8 +52,8 @@ class Session {
   bool send_settlements(TimePoint now);
   /// Returns when poll() must run again even if no event occurs.
   TimePoint deadline(TimePoint now) const;
-  /// Sends a Close frame if the session is established.
-  void send_close();
+  /// Sends a Close frame if the session is established. See v1::Close for `will_claim`.
+  void send_close(bool will_claim);
   /// Ends the session. Operations in flight either fail or wait for the next session.
   void end(const Error& reason);
 

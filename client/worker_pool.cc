@@ -10,7 +10,7 @@
 
 #include "client/connection_core.h"
 #include "client/consumer_core.h"
-#include "client/job_publishes.h"
+#include "client/jobs/job_publishes.h"
 #include "common/messages/failure_reason.h"
 
 namespace segue::client {
@@ -70,7 +70,7 @@ void WorkerPool::run(const Delivery& job) {
   JobScope scope(window_);
   const std::optional<std::string> failure = call_handler(job);
   if (consumer_.is_inherited()) return;
-  if (consumer_.end_job(*job.frame_, job.tag())) {
+  if (consumer_.end_job(job.id())) {
     if (!scope.has_publishes()) return;
     window_.end_job(*scope.publishes(), [&window = window_](const std::optional<Error>& refusal) {
       if (refusal) window.report_later(*refusal);
@@ -96,7 +96,7 @@ std::optional<std::string> WorkerPool::call_handler(const Delivery& job) {
 }
 
 void WorkerPool::settle(const Delivery& job, const std::optional<std::string>& failure) {
-  SettledRange outcome{job.tag(), job.tag(), failure ? v1::OUTCOME_REQUEUE : v1::OUTCOME_ACK};
+  SettledRange outcome{job.id(), job.id(), failure ? v1::OUTCOME_REQUEUE : v1::OUTCOME_ACK};
   if (failure) outcome.reason = failure_reason(*failure);
   job.frame_->consumer().settle_job(*job.frame_, outcome);
 }

@@ -103,6 +103,10 @@ bool read_deliver(const SharedBytes& bytes, IncomingDeliver& deliver) {
       ok = reader.read(deliver.consumer);
     } else if (tag == varint_tag(v1::Deliver::kFirstTagFieldNumber)) {
       ok = reader.read(deliver.first_tag);
+    } else if (tag == varint_tag(v1::Deliver::kSourceFieldNumber)) {
+      ok = reader.read(deliver.source);
+    } else if (tag == varint_tag(v1::Deliver::kFirstTicketFieldNumber)) {
+      ok = reader.read(deliver.first_ticket);
     } else if (tag == bytes_tag(v1::Deliver::kBatchFieldNumber)) {
       ok = reader.read(part) && read_batch(part, deliver);
     } else {

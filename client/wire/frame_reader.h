@@ -12,6 +12,8 @@ namespace segue::client {
 struct IncomingDeliver {
   std::uint64_t consumer = 0;
   std::uint64_t first_tag = 0;
+  std::uint64_t source = 0;
+  std::uint64_t first_ticket = 0;
   SharedBytes messages;  // a serialized segue.v1.MessageBatch
   /// Each vector is either empty or has one entry per message.
   std::vector<std::uint32_t> redelivered;

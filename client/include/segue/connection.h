@@ -30,7 +30,7 @@ struct ServerInfo {
 /// A connection to a Segue cluster through any one of its routers.
 ///
 /// The connection reconnects automatically. Each reconnect starts a new session, in which
-/// unconfirmed messages are resent and consumers are resubscribed.
+/// unconfirmed messages are resent, and consumers are resubscribed and claim their deliveries.
 ///
 /// Connections share their I/O threads, of which a process has at most one per CPU. A handler that
 /// runs on an I/O thread therefore delays other connections, and its blocking calls fail with
@@ -82,8 +82,8 @@ class Connection {
   /// message itself.
   ///
   /// A revoked job (see Delivery::revoked()) is released instead, and is not started if it is still
-  /// buffered. Never runs two jobs of one message group at once. Returns an error if the
-  /// subscription or the connection ends before the stop.
+  /// buffered. Never runs two jobs of one message group at once. A running job survives a
+  /// reconnect. Returns an error if the subscription or the connection ends before the stop.
   Status serve(const std::string& queue, const ServeOptions& options,
                const Consumer::Handler& handler);
   /// Subscribes to the messages that `exchange` routes from now on, as a ZeroMQ SUB socket does.

@@ -76,9 +76,9 @@ struct ExchangeSubscription {
   std::function<void()> on_gap{};
 };
 
-/// A subscription to a queue, renewed automatically after a reconnect. When a session ends, the
-/// broker requeues its deliveries, so the consumer drops those that it has buffered, except with
-/// `no_ack`.
+/// A subscription to a queue, renewed automatically after a reconnect. The consumer then claims the
+/// unsettled deliveries that the application has taken, which count towards its prefetch limit.
+/// The buffered ones return to the queue, except with `no_ack`.
 ///
 /// Thread-safe, but must not be destroyed from within its own handler.
 class Consumer {
@@ -112,8 +112,8 @@ class Consumer {
   /// Waits for a running handler, cancels the subscription and returns all buffered deliveries to
   /// the queue.
   ///
-  /// Deliveries that the application already has can still be settled. Waits for the broker for up
-  /// to the request timeout. Later calls do nothing.
+  /// Deliveries that the application already has can still be settled, also after a reconnect.
+  /// Waits for the broker for up to the request timeout. Later calls do nothing.
   void close();
 
   /// Returns the queue's name, or "" for a subscription to an exchange.

@@ -20,7 +20,7 @@ enum class RevokeReason : std::uint8_t {
   kTimedOut,      // the consumer timeout has requeued the message
   kCancelled,     // a client or an operator has cancelled the job, which is never redelivered
   kQueueDeleted,  // the message was deleted with its queue
-  kRequeued,      // the message is back in its queue, for example because a node has failed
+  kRequeued,      // the message is back in its queue, for example after a node has lost it
   kSessionEnded,  // see Delivery::session_ended()
 };
 
@@ -28,8 +28,9 @@ enum class RevokeReason : std::uint8_t {
 /// while any copy, or the Deliveries it came from, exists.
 ///
 /// Settle each delivery once, with ack(), reject(), requeue() or release(). These calls do not
-/// block: settlements are batched and sent in the background. Unsettled messages are redelivered
-/// after a close or reconnect, and settling the old handle then has no effect.
+/// block: settlements are batched and sent in the background. A delivery outlives a reconnect,
+/// because the client claims it. A settlement made meanwhile is sent afterwards. See
+/// session_ended() for the exceptions.
 class Delivery {
  public:
   std::string_view body() const;
@@ -37,7 +38,7 @@ class Delivery {
   std::string_view routing_key() const;
   /// Returns the message properties, parsing them on first use.
   const Properties& properties() const;
-  /// Returns the delivery tag, which counts up from 1 for each consumer in each session.
+  /// Returns the tag with which the delivery arrived. It is unique for a consumer in one session.
   std::uint64_t tag() const;
   /// Returns true if the message may have been delivered before.
   bool redelivered() const;
@@ -46,8 +47,12 @@ class Delivery {
   /// Returns the message's offset if it comes from a stream. Settling it then only returns credit.
   std::optional<std::uint64_t> offset() const;
 
-  /// Returns true once the session of this delivery has ended. Settling then has no effect, and the
-  /// broker may have given the message to another consumer, so a long job can stop early.
+  /// Returns true once the delivery has ended with its session. Settling then has no effect, and
+  /// the broker may have given the message to another consumer, so a long job can stop early.
+  ///
+  /// Stays false after a lost session while the client's claim is pending or has succeeded. Becomes
+  /// true if the claim fails, the broker's grace period passes or the connection closes. Deliveries
+  /// of get(), streams and exclusive queues are not claimed, nor are those that have timed out.
   bool session_ended() const;
   /// Returns the reason if the delivery was taken away, so that its job can stop early. Settle it
   /// anyway, because a cancelled job blocks its message group until then. A delivery with `no_ack`
@@ -80,8 +85,10 @@ class Delivery {
   /// Acknowledges the message. The future succeeds once the ack is durable, after which the message
   /// is never redelivered.
   ///
-  /// Fails with DISCONNECTED if the session ends first, in which case redelivery is possible, and
-  /// with PRECONDITION_FAILED if the message was already settled or requeued.
+  /// While the client reconnects, waits for its claim, for at most the broker's grace period. Fails
+  /// with DISCONNECTED if session_ended() is true or the confirmation is lost with the session, in
+  /// which case redelivery is possible. Fails with PRECONDITION_FAILED if the message was already
+  /// settled or requeued.
   std::future<Status> ack_confirmed() const;
 
  private:
@@ -90,6 +97,8 @@ class Delivery {
   friend class WorkerPool;
   Delivery(std::shared_ptr<const DeliveredFrame> frame, std::uint32_t index)
       : frame_(std::move(frame)), index_(index) {}
+  /// Returns a number that, unlike the tag, identifies the delivery across sessions.
+  std::uint64_t id() const;
 
   std::shared_ptr<const DeliveredFrame> frame_;
   std::uint32_t index_;

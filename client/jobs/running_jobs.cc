@@ -1,4 +1,4 @@
-#include "client/running_jobs.h"
+#include "client/jobs/running_jobs.h"
 
 #include <utility>
 
@@ -21,10 +21,9 @@ void RunningJobs::on_settled(Id id, bool was_revoked) {
   }
 }
 
-void RunningJobs::on_uncounted(std::uint64_t session, NumberRange tags) {
-  const auto last = jobs_.upper_bound({session, tags.last});
-  for (auto at = jobs_.lower_bound({session, tags.first}); at != last; ++at)
-    stop_counting(at->second);
+void RunningJobs::on_uncounted(NumberRange ids) {
+  const auto last = jobs_.upper_bound(ids.last);
+  for (auto at = jobs_.lower_bound(ids.first); at != last; ++at) stop_counting(at->second);
 }
 
 bool RunningJobs::end(Id id) {

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <compare>
 #include <cstdint>
 #include <map>
 #include <unordered_set>
@@ -13,11 +12,7 @@ namespace segue::client {
 /// of earlier sessions. Not thread-safe.
 class RunningJobs {
  public:
-  struct Id {
-    std::uint64_t session = 0;
-    std::uint64_t tag = 0;
-    auto operator<=>(const Id&) const = default;
-  };
+  using Id = std::uint64_t;  // see Claims
 
   explicit RunningJobs(std::uint32_t threads) : threads_(threads) {}
 
@@ -36,7 +31,7 @@ class RunningJobs {
   /// unless the job was revoked.
   void on_settled(Id id, bool was_revoked);
   /// Records that the broker has stopped counting these deliveries.
-  void on_uncounted(std::uint64_t session, NumberRange tags);
+  void on_uncounted(NumberRange ids);
   /// Ends a running job. Returns true if the application has settled it.
   bool end(Id id);
 
@@ -52,7 +47,7 @@ class RunningJobs {
 
   std::uint32_t threads_;
   std::uint32_t uncounted_ = 0;
-  std::multimap<Id, Job> jobs_;
+  std::map<Id, Job> jobs_;
   std::unordered_set<std::uint64_t> keys_;
 };
 

@@ -21,24 +21,22 @@ using StopSources = std::vector<std::stop_source>;
 class Revocations {
  public:
   /// Returns true if no delivery is revoked or has a stop token.
-  bool empty() const { return tags_.empty() && sources_.empty(); }
-  const RangeSet& tags() const { return tags_; }
-  std::optional<RevokeReason> reason(std::uint64_t tag) const;
+  bool empty() const { return ids_.empty() && sources_.empty(); }
+  const RangeSet& ids() const { return ids_; }
+  std::optional<RevokeReason> reason(std::uint64_t id) const;
   /// Returns the token of a delivery that is neither settled nor revoked.
-  std::stop_token token(std::uint64_t tag) { return sources_[tag].get_token(); }
+  std::stop_token token(std::uint64_t id) { return sources_[id].get_token(); }
 
-  /// Revokes `tags`, and moves their stop sources to `stops`. A delivery keeps its first reason.
-  void add(NumberRange tags, RevokeReason reason, StopSources& stops);
+  /// Revokes `ids`, and moves their stop sources to `stops`. A delivery keeps its first reason.
+  void add(NumberRange ids, RevokeReason reason, StopSources& stops);
   /// Forgets deliveries that are settled.
-  void remove(NumberRange tags);
-  /// Forgets all deliveries, because their session has ended, and moves their sources to `stops`.
-  void end_session(StopSources& stops);
+  void remove(NumberRange ids);
 
  private:
-  RangeSet tags_;
-  // A partition of `tags_`, indexed by RevokeReason.
+  RangeSet ids_;
+  // A partition of `ids_`, indexed by RevokeReason.
   std::array<RangeSet, static_cast<std::size_t>(RevokeReason::kSessionEnded) + 1> by_reason_;
-  std::map<std::uint64_t, std::stop_source> sources_;  // by tag
+  std::map<std::uint64_t, std::stop_source> sources_;  // by id
 };
 
 }  // namespace segue::client

@@ -1,4 +1,4 @@
-#include "client/job_publishes.h"
+#include "client/jobs/job_publishes.h"
 
 #include <algorithm>
 #include <utility>
