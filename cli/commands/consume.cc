@@ -136,7 +136,7 @@ class ConsumeCommand final : public SessionCommand {
     // With --count, the last messages are still unacknowledged. Unsubscribe before settle_held()
     // acknowledges them, or the freed prefetch slots would let the broker deliver extra messages.
     consumer->close();
-    return settle_held(console, code);
+    return settle_held(console, connection, code);
   }
 
  private:
@@ -227,7 +227,7 @@ class ConsumeCommand final : public SessionCommand {
 
   void await_oldest_ack() {
     const client::Status settled = acks_.front().second.get();
-    // A lost connection is not fatal: unacknowledged messages are redelivered.
+    // A lost connection is not fatal: the client repeats the acks, or the messages are redelivered.
     const bool broken = !settled && settled.error().code == client::ErrorCode::kDisconnected;
     if (broken) {
       unknown_ += acks_.front().first;
@@ -241,9 +241,18 @@ class ConsumeCommand final : public SessionCommand {
   // Sends the acks that were postponed to enforce --count, then waits until all acks are durable.
   // Returns the exit code. A failed ack is an error. With --count, so is an ack left unconfirmed by
   // a lost connection.
-  int settle_held(Console& console, int code) {
+  int settle_held(Console& console, client::Connection& connection, int code) {
     for (const client::Delivery& delivery : held_) acks_.push_back({1, delivery.ack_confirmed()});
-    while (!acks_.empty()) await_oldest_ack();
+    while (!acks_.empty()) {
+      if (acks_.front().second.wait_for(std::chrono::milliseconds(200)) ==
+          std::future_status::ready) {
+        await_oldest_ack();
+      } else if (console.stop_requested() &&
+                 connection.state() != client::ConnectionState::kConnected) {
+        // The acks would otherwise wait for a router until the claim's grace period ends.
+        for (const auto& unsent : std::exchange(acks_, {})) unknown_ += unsent.first;
+      }
+    }
     if (code != kExitOk) return code;
     if (!first_problem_) return count_ && unknown_ > 0 ? report_unconfirmed_acks(console) : code;
     return report(console,
