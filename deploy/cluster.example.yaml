@@ -317,10 +317,14 @@ timeouts:
   # Timeout for requests such as declare, bind and get.
   # Unit: duration. From 100ms to 1h. Default: 10s.
   request: 10s
-  # Time allowed for draining during a graceful shutdown, and for a native client to finish its jobs
-  # before it moves to another router.
+  # Time allowed for draining during a graceful shutdown, and for a native client to finish the work
+  # that it cannot take to another router.
   # Unit: duration. From 0 to 1h. Default: 10s.
   shutdown: 10s
+  # How long the running jobs of a native client wait for its claim after its router has stopped or
+  # died. 0 switches claims off.
+  # Unit: duration. From 0 to 1h. Default: 30s.
+  claim_grace: 30s
   # How long nodes remember an idle producer. A message resent later may be stored twice.
   # Unit: duration. From 1s to 30d. Default: 1h.
   producer_deduplication: 1h

@@ -51,7 +51,7 @@ labels:
 {{- end }}
 
 {{/* The image's cluster protocol. Routers and nodes with different ones refuse each other. */}}
-{{- define "segue.clusterProtocol" }}5{{ end }}
+{{- define "segue.clusterProtocol" }}6{{ end }}
 
 {{/* The number of copies. Whether `auto` suits an existing release is for the setup Job to decide. */}}
 {{- define "segue.factor" -}}
