@@ -8,7 +8,7 @@ namespace segue {
 /// The version of the protocol between routers and nodes. Processes with different versions refuse
 /// each other. Raise it when an older process would lose or misread what a newer one stores or
 /// sends, and raise it in the Helm chart too.
-inline constexpr std::uint32_t kClusterProtocolVersion = 5;
+inline constexpr std::uint32_t kClusterProtocolVersion = 6;
 
 inline std::string cluster_protocol_suffix() {
   return " (cluster protocol " + std::to_string(kClusterProtocolVersion) + ")";

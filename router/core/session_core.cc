@@ -382,7 +382,7 @@ void SessionCore::expire_tokens() {
     if (session.dialect().replaces_tokens) {
       paths_.delivery.on_rights_changed(session);
     } else {
-      session.set_interrupted();
+      session.set_awaits_claims();
       session.close(Code::kConnectionForced, "the token has expired; reconnect with a new one");
     }
   }
@@ -420,11 +420,10 @@ void SessionCore::destroy_session(SessionId id) {
   paths_.publish.end_session(*session);
   // A client disconnects when it misses heartbeats because the router is paused.
   if (time_.recent_pause > session->output().heartbeat() || (draining_ && session->was_closed()))
-    session->set_interrupted();
+    session->set_awaits_claims();
   // A worker that dies or closes while it should move will not claim its jobs.
-  const bool awaits_claims = session->interrupted();
   if (draining_ || session->is_leaving()) session->set_interrupted();
-  paths_.delivery.end_session(*session, awaits_claims);
+  paths_.delivery.end_session(*session);
   paths_.request.end_session(*session);
   log_closed(*session);
   sessions_to_check_.erase(id);

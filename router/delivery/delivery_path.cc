@@ -473,7 +473,7 @@ void DeliveryPath::unsubscribe_all(const Consumer& consumer, const Ending& endin
   }
 }
 
-void DeliveryPath::end_session(Session& session, bool awaits_claims) {
+void DeliveryPath::end_session(Session& session) {
   confirms_.end_session(session.id());
   std::optional<CrashCulprit> crash;
   // An uncaught exception often closes the connection in order.
@@ -481,8 +481,8 @@ void DeliveryPath::end_session(Session& session, bool awaits_claims) {
     crash = find_culprit(consumers_.of(session.id()), gets_.has_unsettled(session.id()), time_.now);
   for (auto& left = consumers_.of(session.id()).by_number; !left.empty();) {
     Consumer& consumer = left.begin()->second;
-    unsubscribe_all(consumer,
-                    {session.interrupted(), session.closed_in_order(), awaits_claims, crash});
+    unsubscribe_all(consumer, {session.interrupted(), session.closed_in_order(),
+                               session.awaits_claims(), crash});
     remove(consumer);
   }
   consumers_.end_session(session.id());

@@ -61,9 +61,7 @@ class DeliveryPath {
   /// next_timer().
   void run_timers();
   TimePoint next_timer() const { return std::min(flow_.next_timer(), settles_.next_timer()); }
-  /// If the session `awaits_claims`, the deliveries of the consumers that have announced claims do
-  /// not return to their queues yet.
-  void end_session(Session& session, bool awaits_claims);
+  void end_session(Session& session);
 
   // ---- permission changes
 

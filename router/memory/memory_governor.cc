@@ -345,7 +345,7 @@ void MemoryGovernor::carry_out(const Closure& closure) {
                              {"memory_limit", shares_.limit},
                              {"reason", text}});
   ++shed_sessions_;
-  session.set_interrupted();
+  session.set_awaits_claims();
   session.close(Code::kResourceError, std::move(text));
 }
 

@@ -182,6 +182,9 @@ class Session {
   /// counts neither as a failed delivery nor as a consumer leaving an auto-delete queue.
   void set_interrupted() { interrupted_ = true; }
   bool interrupted() const { return interrupted_; }
+  /// Acts like set_interrupted(), but also lets the client claim its running jobs in a new session.
+  void set_awaits_claims() { interrupted_ = awaits_claims_ = true; }
+  bool awaits_claims() const { return awaits_claims_; }
   /// Records that the client was sent Reconnect, and has until `deadline` to leave.
   void set_leaving(TimePoint deadline) { leaving_until_ = deadline; }
   bool is_leaving() const { return time_.now < leaving_until_; }
@@ -234,6 +237,7 @@ class Session {
   bool logged_ = false;
   bool ended_ = false;
   bool interrupted_ = false;
+  bool awaits_claims_ = false;
   TimePoint leaving_until_{};
   bool closed_in_order_ = false;
   bool notify_client_ = false;

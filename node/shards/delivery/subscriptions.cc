@@ -12,8 +12,8 @@
 #include "common/base/ranges_within.h"
 #include "common/messages/expiry.h"
 #include "common/proto_helpers/error_cause.h"
-#include "common/text/number_format.h"
 #include "node/base/status_error.h"
+#include "node/shards/delivery/consumer_admission.h"
 #include "node/shards/delivery/reclaim.h"
 #include "node/shards/delivery/stream_reader.h"
 
@@ -24,10 +24,6 @@ namespace {
 /// When a queue is deleted, its consumers are remembered so that their late acks are not errors.
 /// This limits how many are remembered per peer.
 constexpr std::size_t kMaxOrphanedConsumers = 10'000;
-
-constexpr std::size_t kMaxNamedReaders = 10'000;  // of one stream
-// A virtual host may always store this much of positions, so that others cannot lock it out.
-constexpr std::uint64_t kGuaranteedPositionBytes = 64 << 10;
 
 Status displaced_from(const Queue& queue) {
   const std::string object = "queue " + queue.display_name();
@@ -47,11 +43,6 @@ Status restarted_empty(const Queue& queue) {
 std::uint64_t head_version(Queue& queue) {
   const LaneMessages& messages = queue.front_lane().messages;
   return messages.id().value + messages.window().end().value - messages.ready();
-}
-
-bool is_new_reader(const Queue& queue, const v1::Subscribe& terms) {
-  const std::string& reader = terms.stream().reader();
-  return !reader.empty() && !queue.positions->contains(reader);
 }
 
 /// Returns the Holder.id of a consumer without claims. That of a claim differs by its NUL byte.
@@ -204,42 +195,6 @@ void Subscriptions::refuse(PeerId peer, std::uint64_t number, std::string entity
   output_.consumer_event(peer, std::move(event));
 }
 
-// Consumers free memory, so a shortage must not exclude them all. Some are always allowed, and a
-// queue's first consumer is the last to be refused.
-bool Subscriptions::has_memory_for_consumer(const Queue& queue, const v1::Subscribe& terms) const {
-  constexpr std::uint64_t kOwnConsumerWeight = 16;
-  if (terms.displace() && queue.has_consumers()) return true;
-  std::uint64_t consumers = 0;
-  for (const auto& [id, peer] : peers_) {
-    consumers += peer.consumers.size() - std::min(peer.consumers.size(), peer.gone.size());
-  }
-  if (consumers < memory_.shares().guaranteed_consumers()) return true;
-  const bool is_returning = terms.subscribed_ms() > 0 && !terms.follows_resize();
-  if (queue.settings.public_id != queue.messages.id() && queue.has_consumers()) {
-    // Partitions multiply consumers faster than the memory is measured, so count them. The weight
-    // leaves room for other queues. After a failover, a node may have half as many again.
-    constexpr std::uint64_t kMinLimit = 2048;  // for the tiny nodes of simulations
-    const std::uint64_t limit = std::max(kMinLimit, memory_.shares().partition_consumers());
-    if (consumers + kOwnConsumerWeight * queue.consumer_count() >
-        limit + (is_returning ? limit / 2 : 0))
-      return false;
-  }
-  return is_returning ||
-         !(queue.has_consumers() ? memory_.metadata_high() : memory_.metadata_full());
-}
-
-std::string_view Subscriptions::position_shortage(const Queue& stream) const {
-  const QueueTotals& vhost = stream.messages.totals();
-  if (stream.positions->size() >= kMaxNamedReaders) return "that is the limit of one stream";
-  if (vhost.is_full(clock_.now)) return "its virtual host is full (free space, or raise max_bytes)";
-  if (vhost.position_bytes < kGuaranteedPositionBytes) return {};
-  // A virtual host may use only as much as is still free, so that it cannot lock others out.
-  const bool has_share =
-      vhost.position_bytes + queues_.totals().position_bytes < memory_.shares().position_bytes();
-  if (has_share && !memory_.metadata_high()) return {};
-  return "its virtual host has used up its share of the node's memory_limit";
-}
-
 void Subscriptions::subscribe(PeerId peer, std::uint64_t number, v1::Subscribe terms) {
   if (number == 0) {
     return refuse(peer, number, "",
@@ -286,7 +241,8 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, v1::Subscribe t
     reclaim(*consumer, former.get(), terms);
     return after_change(*consumer);
   }
-  if (!admit(peer, number, *queue, terms)) return;
+  if (const Status admitted = admit(*queue, terms); !admitted)
+    return refuse(peer, number, queue->display_name(), admitted);
   const bool is_new = is_new_reader(*queue, terms);
   if (terms.displace()) displace_consumers(*queue, former.get());
   Consumer& consumer = add(peer, number, *queue, terms);
@@ -308,44 +264,20 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, v1::Subscribe t
   queues_.wake(*queue);
 }
 
-bool Subscriptions::admit(PeerId peer, std::uint64_t number, Queue& queue,
-                          const v1::Subscribe& terms) {
-  const auto deny = [&](const Status& error) {
-    refuse(peer, number, queue.display_name(), error);
-    return false;
-  };
+Status Subscriptions::admit(const Queue& queue, const v1::Subscribe& terms) const {
   // FenceKeeper has already decided about a consumer with a fence.
   if (terms.displace() && !terms.has_fence() &&
       displacements_.is_outdated(queue.messages.shard(), queue.messages.id(),
-                                 terms.subscribed_ms())) {
-    return deny(displaced_from(queue));
-  }
+                                 terms.subscribed_ms()))
+    return displaced_from(queue);
   if (terms.transient_id() != 0 && !queue.messages.durable() &&
-      terms.transient_id() != shards_.of(queue).transient_id) {
-    return deny(restarted_empty(queue));
+      terms.transient_id() != shards_.of(queue).transient_id)
+    return restarted_empty(queue);
+  std::uint64_t consumers = 0;
+  for (const auto& [id, peer] : peers_) {
+    consumers += peer.consumers.size() - std::min(peer.consumers.size(), peer.gone.size());
   }
-  if (std::string refusal = refusal_of(queue, terms); !refusal.empty()) {
-    return deny(with_cause(Status(Code::kAccessRefused, std::move(refusal)),
-                           Cause::EXCLUSIVE_CONSUMER, {"queue " + queue.display_name()}));
-  }
-  if (!has_memory_for_consumer(queue, terms)) {
-    return deny(
-        Status(Code::kResourceError,
-               fmt::format("the node of queue {} has no memory for more consumers; cancel some "
-                           "or raise its memory_limit",
-                           queue.display_name())));
-  }
-  // A reader that resubscribes after a failover was admitted before, but its name may be lost.
-  const std::string_view shortage =
-      is_new_reader(queue, terms) && terms.subscribed_ms() == 0 ? position_shortage(queue) : "";
-  if (!shortage.empty()) {
-    return deny(Status(Code::kPreconditionFailed,
-                       fmt::format("stream {} has {} and no room for another: {}; reuse a consumer "
-                                   "tag, run `segue position delete`, or delete a stream",
-                                   queue.display_name(),
-                                   counted(queue.positions->size(), "stored position"), shortage)));
-  }
-  return true;
+  return check_new_consumer(queue, terms, consumers, queues_, memory_, clock_.now);
 }
 
 void Subscriptions::displace_consumers(Queue& queue, const Consumer* former) {
@@ -633,17 +565,6 @@ void Subscriptions::log_timeout(const Consumer& consumer, QueueId queue, std::ui
              {"consumer", consumer.number()},
              {"messages", messages},
              {"reason", "not settled within x-consumer-timeout; the messages were requeued"}});
-}
-
-std::string Subscriptions::refusal_of(const Queue& queue, const v1::Subscribe& terms) {
-  if (!queue.has_consumers() || terms.displace()) return {};
-  const std::string label = "queue " + queue.display_name();
-  if (queue.readers->consumers.begin()->second->exclusive()) {
-    return label + " has an exclusive consumer; retry after that consumer is cancelled";
-  }
-  if (!terms.exclusive()) return {};
-  return fmt::format("{} has {}; an exclusive consumer must be the only one", label,
-                     counted(queue.readers->consumers.size(), "consumer"));
 }
 
 void Subscriptions::leave_queue(Consumer& consumer, bool interrupted) {

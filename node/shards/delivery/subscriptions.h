@@ -175,15 +175,12 @@ class Subscriptions {
   std::map<std::uint64_t, std::shared_ptr<Consumer>> consumers_of(PeerId peer,
                                                                   std::optional<ShardId> shard);
   bool must_wait(PeerId peer, const v1::ConsumerCommand& command);
-  bool has_memory_for_consumer(const Queue& queue, const v1::Subscribe& terms) const;
-  /// Returns why `stream` cannot store the position of a new reader, or an empty string.
-  std::string_view position_shortage(const Queue& stream) const;
   /// Sends Subscribed, which states the consumer's role.
   void report_subscribed(const Consumer& consumer);
   void handle_command(PeerId peer, const v1::ConsumerCommand& command);
   void subscribe(PeerId peer, std::uint64_t number, v1::Subscribe terms);
-  /// Returns false after refusing the consumer, if the queue or the node cannot take it.
-  bool admit(PeerId peer, std::uint64_t number, Queue& queue, const v1::Subscribe& terms);
+  /// Returns why the queue or the node cannot take the consumer.
+  Status admit(const Queue& queue, const v1::Subscribe& terms) const;
   /// Cancels the queue's consumers, and requeues their deliveries as interrupt() does. Spares
   /// `former`, whose deliveries the new consumer reclaims.
   void displace_consumers(Queue& queue, const Consumer* former);
@@ -227,8 +224,6 @@ class Subscriptions {
   /// Pauses deliveries from `queue` until end_requeue(), and records the pause in `queues`. Returns
   /// the sub-queue (Lane) to requeue into, or null if the queue was deleted.
   Lane* begin_requeue(QueueId queue, PausedQueues& queues);
-  /// Returns why exclusivity forbids the subscription, or an empty string if it is allowed.
-  static std::string refusal_of(const Queue& queue, const v1::Subscribe& terms);
   /// Lets a consumer that has waited for its router's memory try again.
   void on_credit(Consumer& consumer);
   void forget(Consumer& consumer);

@@ -52,7 +52,7 @@ void ClientServer::on_message(WireMessage& message) {
   }
   if (message.disconnected) {
     if (session == nullptr) return;
-    if (message.evicted) session->set_interrupted();
+    if (message.evicted) session->set_awaits_claims();
     return session->drop(Status(Code::kConnectionForced, "the connection ended"));
   }
   if (session == nullptr && message.header.empty()) {
@@ -107,7 +107,7 @@ void ClientServer::on_message(WireMessage& message) {
 
 void ClientServer::on_session_frame(Session& session, SharedBytes bodies) {
   if (frame_.has_close()) {
-    if (frame_.close().will_claim() && session.is_leaving()) session.set_interrupted();
+    if (frame_.close().will_claim() && session.is_leaving()) session.set_awaits_claims();
     if (frame_.close().code() < kFirstErrorCode) session.set_closed_in_order();
     return session.drop(Status(Code::kOk, "closed by the client"));
   }

@@ -120,7 +120,7 @@ def test_status_shows_a_router_that_is_refused_for_its_version(cluster):
             return f"{NEWER}: r9." in status(cluster)[0]
 
         eventually(is_shown, 20)
-    assert "(cluster protocol 5): n1, n2, r1." in status(cluster)[0]
+    assert "(cluster protocol 6): n1, n2, r1." in status(cluster)[0]
 
 
 def test_status_does_not_advise_forcing_a_leader_while_nodes_have_another_version(replicated):
