@@ -25,7 +25,15 @@ void Client::connect() {
   hello.set_vhost(virtual_host_);
   hello.set_catalog_index(catalog_index_);
   hello.set_heartbeat_ms(kClientHeartbeatMs);
+  hello.set_accepts_reconnect(accepts_reconnect_);
   send(std::move(frame));
+}
+
+void Client::leave(bool will_claim) {
+  v1::ClientFrame frame;
+  frame.mutable_close()->set_will_claim(will_claim);
+  send(std::move(frame));
+  has_left_ = true;
 }
 
 void Client::send(v1::ClientFrame frame, std::string bodies) {
@@ -43,10 +51,14 @@ void Client::call(v1::Request request, OnReply on_reply) {
 }
 
 Duration Client::iterate() {
+  if (world_.now() < away_until_) return away_until_ - world_.now();
   if (!link_) connect();
   if (const std::string reason = receive(); !reason.empty()) {
     if (!open_) on_attempt_failed();
-    if (std::exchange(open_, false)) ledger_.on_disruption(id() + " lost its session: " + reason);
+    if (std::exchange(open_, false)) {
+      ledger_.on_disruption(id() + " lost its session: " + reason);
+      away_until_ = world_.now() + on_session_ended();
+    }
     transport_.reset();
     link_.reset();
     calls_.clear();
@@ -80,6 +92,7 @@ std::string Client::receive() {
       pending.mapped()(frame.reply());
     }
     on_frame(frame, message.bodies.view());
+    if (std::exchange(has_left_, false)) return "it has left";
   }
   return link_->expired(now()) ? "the router is silent" : transport_->broken();
 }

@@ -26,6 +26,8 @@ class Client : public Host {
 
   /// Called when a new session is open.
   virtual void on_open() {}
+  /// Called when an open session ends. Returns how long the client stays away.
+  virtual Duration on_session_ended() { return {}; }
   /// Called when a connection ends before its session is open.
   virtual void on_attempt_failed() {}
   /// Called for every frame except Close.
@@ -36,12 +38,15 @@ class Client : public Host {
   void send(v1::ClientFrame frame, std::string bodies = {});
   /// `on_reply` is not called if the session ends first.
   void call(v1::Request request, OnReply on_reply);
+  /// Closes the session. Call only from on_frame().
+  void leave(bool will_claim);
   bool is_open() const { return open_; }
   bool awaits_reply() const { return !calls_.empty(); }
 
   Ledger& ledger_;
   std::uint64_t catalog_index_ = 0;  // a router must have this index to open the next session
   std::string virtual_host_;         // of the next session; empty for the default one
+  bool accepts_reconnect_ = false;
 
  private:
   Duration iterate() override;
@@ -54,6 +59,8 @@ class Client : public Host {
   std::unique_ptr<LinkTransport> transport_;
   std::optional<Link> link_;
   bool open_ = false;
+  bool has_left_ = false;
+  TimePoint away_until_{};
   TimePoint next_action_{};
   std::uint64_t last_request_ = 0;
   std::map<std::uint64_t, OnReply> calls_;

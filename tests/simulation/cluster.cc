@@ -32,6 +32,7 @@ ClusterConfig small_config(World& world, const Layout& layout) {
   config.timeouts.reconnect_max = 400ms;
   config.timeouts.request = 3s;
   config.timeouts.shutdown = 2s;
+  config.timeouts.claim_grace = layout.claim_grace;
   for (const char* id : {"r1", "r2"}) config.routers.push_back({id, Host::endpoint_of(id), ""});
   if (layout.adjust_config) layout.adjust_config(config);
   return config;
@@ -56,6 +57,7 @@ Layout Layout::random_replicated(std::uint64_t seed) {
     layout.free_disk_limit = Flood::kFreeDiskLimit;
     layout.checkpoint_wal_bytes = Flood::kCheckpointWalBytes;
   }
+  if (one_in(3)) layout.claim_grace = 1s;
   return layout;
 }
 

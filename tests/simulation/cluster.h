@@ -23,6 +23,7 @@ struct Layout {
   bool plain_queues = false;  // otherwise, the seed selects the kinds of the initial queues
   std::chrono::milliseconds failure_timeout = ReplicationConfig().failure_timeout;
   std::chrono::milliseconds replace_after = ReplicationConfig().replace_after;
+  std::chrono::milliseconds claim_grace = TimeoutsConfig().claim_grace;
   std::uint64_t memory_limit = 0;          // 0 selects a random one for each node
   std::uint64_t checkpoint_wal_bytes = 0;  // 0 selects a small random one
   std::uint64_t held_wal_bytes = ReplicationConfig().held_wal_bytes;

@@ -34,6 +34,12 @@ std::vector<Faults::Kind> Faults::all_kinds() {
          world_.record("router_disturbed");
          world_.pick(cluster_.routers()).crash(world_.one_in(2));
        }},
+      {"router_stop",
+       [this](Node&, Duration) {
+         world_.record("router_disturbed");
+         world_.pick(cluster_.routers()).shut_down();
+         end_ = std::max(end_, world_.now() + cluster_.config().timeouts.shutdown + 3s);
+       }},
       {"pause", [this](Node&, Duration time) { any_server().pause(time); }},
       {"bad_connections",
        [this](Node&, Duration) {

@@ -22,7 +22,7 @@ struct QueuePlan {
     kFair,          // has groups; its partitions, fairness and rate limit change, and it is paused
     kStream,
     kKinds,  // the number of the kinds above, each of which has a Consumer
-    kJobs,   // belongs to a WorkerPool
+    kJobs,   // belongs to a WorkerPool or to LongJobs
   };
   std::string name = {};
   Kind kind = kPlain;

@@ -32,10 +32,32 @@ void SimulatedRouter::start() {
 void SimulatedRouter::crash(bool power_loss) {
   if (!is_up()) return;
   network_.detach(*this, power_loss);
+  shutdown_deadline_.reset();
+  has_closed_sessions_ = false;
   socket_events_.clear();
   links_.reset();
   router_.reset();
   world_.after(world_.up_to(2s), [this] { start(); });
+}
+
+void SimulatedRouter::shut_down() {
+  if (!is_up() || shutdown_deadline_) return;
+  log_.info("router_stopping");
+  shutdown_deadline_ = clock_.now() + config_.timeouts.shutdown;
+  router_->begin_drain();
+  wake();
+}
+
+/// Imitates RouterProcess, except that it does not wait for TCP clients to read their last frames.
+void SimulatedRouter::continue_shutdown() {
+  const bool is_late = clock_.now() >= *shutdown_deadline_;
+  if (!router_->drained() && !is_late) return;
+  if (!std::exchange(has_closed_sessions_, true)) router_->close_sessions();
+  if (router_->has_leaving_sessions() && !is_late) return;
+  router_->end_grace_period();
+  router_->close_sessions();
+  links_->close(clock_.now());
+  crash(/*power_loss=*/false);
 }
 
 Duration SimulatedRouter::iterate() {
@@ -49,6 +71,8 @@ Duration SimulatedRouter::iterate() {
     router_->on_tick();
   }
   router_->end_iteration();
+  if (shutdown_deadline_) continue_shutdown();
+  if (!is_up()) return 1h;
   if (router_->socket_count() > 0 && router_->has_pending_work()) return 0ns;
   return more ? 0ns : std::min(next_tick_, links_->next_timer()) - time;
 }

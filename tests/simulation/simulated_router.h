@@ -1,6 +1,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,6 +23,8 @@ class SimulatedRouter final : public Host, private router::ClientOutput {
   bool is_up() const override { return router_ != nullptr; }
   /// Ends the process at once, and restarts it later.
   void crash(bool power_loss);
+  /// Drains the process as SIGTERM would, and restarts it later.
+  void shut_down();
   /// Requires is_up().
   const router::Router& process() const { return *router_; }
   /// Returns how often the process has started.
@@ -35,6 +38,7 @@ class SimulatedRouter final : public Host, private router::ClientOutput {
 
  private:
   void start();
+  void continue_shutdown();
   Duration iterate() override;
   bool send(std::string_view peer, std::string header, const std::vector<SharedBytes>& bodies,
             bool /*with_bodies*/, ZmqSocket::Bound /*bound*/) override {
@@ -46,6 +50,8 @@ class SimulatedRouter final : public Host, private router::ClientOutput {
   ClusterConfig config_;
   RunningClock clock_{*this};
   TimePoint next_tick_{};
+  std::optional<TimePoint> shutdown_deadline_;
+  bool has_closed_sessions_ = false;  // except those that are leaving
   std::uint64_t starts_ = 0;
   std::uint64_t last_socket_id_ = 0;
   std::vector<tcp::SocketEvent> socket_events_;

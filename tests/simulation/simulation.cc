@@ -103,6 +103,10 @@ void Simulation::run_random() {
   }
   start_contest();
   if (world_.one_in(2)) start_workers(2 * half);
+  if (!world_.one_in(3)) {
+    const ShardId shard(static_cast<std::uint16_t>(world_.below(Cluster::kShards)));
+    start_long_jobs(shard, LongJobs::Settings::random(world_)).vary_within(2 * half);
+  }
   const bool faulty = !world_.one_in(5);
   if (faulty) faults_.start();
   for (const QueuePlan& queue : queues_) {
@@ -229,13 +233,13 @@ void Simulation::finish() {
   for (const Producer& one : producers_) {
     run_until("every queue confirms a message", [&] { return one.is_finished(); });
   }
-  if (workers_) {
-    run_until("the faults end", [this] { return faults_.have_ended(); });
-    workers_->finish();
-  }
+  if (workers_ || long_jobs_) run_until("the faults end", [this] { return faults_.have_ended(); });
+  if (long_jobs_) long_jobs_->finish();
+  if (workers_) workers_->finish();
   if (replicated) compare_replicas();
   for (Consumer& consumer : consumers_) consumer.finish();
   for (RoleClient& client : role_clients_) client.finish();
+  if (long_jobs_) run_until("the long jobs end", [this] { return long_jobs_->is_idle(); });
   operator_.watch_queues([this](const v1::QueueDescription& queue) {
     if (is_internal_queue(queue.name())) return true;
     if (queue.has_stream()) {
@@ -249,6 +253,7 @@ void Simulation::finish() {
     run_until("every ack is answered", [&] { return consumer.is_idle(); });
   }
   if (replicated) run_until("all logs are equal", [this] { return cluster_.logs_are_equal(); });
+  if (world_.failure().empty() && long_jobs_) long_jobs_->check_complete();
   if (world_.failure().empty()) ledger_.check_complete();
 }
 

@@ -12,6 +12,7 @@
 #include "tests/simulation/faults.h"
 #include "tests/simulation/flood.h"
 #include "tests/simulation/liveness.h"
+#include "tests/simulation/long_jobs.h"
 #include "tests/simulation/operator.h"
 #include "tests/simulation/producer.h"
 #include "tests/simulation/role_client.h"
@@ -44,6 +45,10 @@ class Simulation {
   const QueuePlan& add_queue(const QueuePlan& queue);
   /// Declares a contested queue on each shard, and lets a client on each router compete for them.
   void start_contest();
+  /// Adds a queue with long jobs, which finish() checks. Call at most once.
+  LongJobs& start_long_jobs(ShardId shard, const LongJobs::Settings& settings) {
+    return long_jobs_.emplace(*this, shard, settings);
+  }
   /// Returns an unused name of a queue on `shard`.
   std::string name_on(ShardId shard);
   /// Repeats the request until it succeeds.
@@ -90,6 +95,7 @@ class Simulation {
   std::deque<Producer> producers_;
   std::deque<Consumer> consumers_;
   std::optional<WorkerPool> workers_;  // only in random runs
+  std::optional<LongJobs> long_jobs_;
   std::vector<ContestedQueue> contested_;
   std::deque<RoleClient> role_clients_;
   std::optional<Flood> flood_;

@@ -17,8 +17,8 @@ namespace {
 /// The seeds are divided among this many tests, which can run in parallel.
 constexpr std::uint64_t kSeedGroups = 16;
 
-Layout single_copy(std::uint64_t /*seed*/) {
-  return {};
+Layout single_copy(std::uint64_t seed) {
+  return seed % 3 == 0 ? Layout{.claim_grace = 1s} : Layout{};
 }
 
 class RandomSimulation : public ::testing::TestWithParam<std::uint64_t> {
@@ -79,13 +79,13 @@ void expect_events(Layout (*layout_of)(std::uint64_t), std::set<std::string> mis
 }
 
 TEST(Simulation, RandomRunsReachTheInterestingEvents) {
-  expect_events(single_copy,
-                {"shard_moved", "node_removed", "power_lost", "wal_torn_tail", "node_blocked",
-                 "keys_passed_a_blocked_resize", "partitions_shared_a_limit"});
+  expect_events(single_copy, {"shard_moved", "node_removed", "power_lost", "wal_torn_tail",
+                              "node_blocked", "keys_passed_a_blocked_resize",
+                              "partitions_shared_a_limit", "claim_succeeded", "claim_failed"});
   expect_events(Layout::random_replicated,
                 {"shard_claimed", "shard_handed_over", "replica_out_of_sync", "replica_rebuilding",
                  "replica_removed", "disk_replaced", "placement_frozen", "node_removed",
-                 "replica_catching_up", "node_slow", "flood"});
+                 "replica_catching_up", "node_slow", "flood", "claim_succeeded", "claim_failed"});
 }
 
 v1::ClusterChange move_of(ShardId shard, const std::string& target) {

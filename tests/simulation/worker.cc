@@ -37,6 +37,7 @@ void Worker::on_open() {
   subscribed_ = has_long_job_ = false;
   held_.clear();
   positions_.clear();
+  pool_.review_overlaps(*this);  // before the tags are reused
 }
 
 Duration Worker::act() {
@@ -44,7 +45,8 @@ Duration Worker::act() {
   if (must_send_qos_ && !awaits_reply()) send_qos();
   const bool waits = (habit_ == Habit::kLongJob && has_long_job_) ||
                      (habit_ == Habit::kBatches && held_.size() < batch_size_);
-  if (!waits && !held_.empty()) settle();
+  const bool is_disputed = pool_.review_overlaps(*this);
+  if (!waits && !is_disputed && !held_.empty()) settle();
   return job_time_ > 0ns ? job_time_ : world_.up_to(400ms);
 }
 
@@ -100,6 +102,23 @@ void Worker::settle() {
   send(std::move(frame));
 }
 
+void Worker::on_revoked(const v1::Range& tags) {
+  v1::ClientFrame frame;
+  frame.mutable_settle()->set_consumer(subscription_);
+  for (const auto& [tag, message] : auto(held_)) {
+    if (tag < tags.first() || tag > tags.last()) continue;
+    ledger_.on_disruption(fmt::format("{} lost #{}", id(), message));
+    held_.erase(tag);
+    positions_.erase(tag);
+    v1::SettledTags& settled = *frame.mutable_settle()->add_settled();
+    settled.mutable_tags()->set_first(tag);
+    settled.mutable_tags()->set_last(tag);
+    settled.set_outcome(v1::OUTCOME_ACK);
+    settled.set_was_revoked(true);
+  }
+  if (!frame.settle().settled().empty()) send(std::move(frame));
+}
+
 void Worker::check_revoked(Ledger::MessageId message, std::uint64_t position) {
   for (const auto& [tag, held_position] : positions_) {
     if (held_.at(tag) != message || held_position != position) continue;
@@ -115,14 +134,13 @@ void Worker::on_frame(const v1::RouterFrame& frame, std::string_view bodies) {
     bodies.remove_prefix(body.size());
     const bool redelivered = i < batch.redelivered_size() && batch.redelivered(i);
     const Ledger::MessageId message = ledger_.on_delivered(pool_.queue(), body, redelivered);
-    pool_.on_delivered(*this, message);
     check_revoked(message, batch.offsets(i));
+    pool_.on_delivered(*this, tag, message);
     positions_[tag] = batch.offsets(i);
     held_[tag++] = message;
     has_long_job_ |= world_.one_in(4);
   }
-  for (const v1::Range& tags : frame.revoked().tags())
-    positions_.erase(positions_.lower_bound(tags.first()), positions_.upper_bound(tags.last()));
+  for (const v1::Range& tags : frame.revoked().tags()) on_revoked(tags);
   if (frame.settle_ok().has_error())
     ledger_.on_disruption(id() + " cannot settle: " + frame.settle_ok().error().text());
   if (frame.has_consumer_cancelled()) {

@@ -34,7 +34,7 @@ class Worker final : public Client {
   bool is_subscribed() const { return subscribed_ && !must_send_qos_ && !awaits_reply(); }
 
   Habit habit() const { return habit_; }
-  /// Returns the unsettled deliveries by their tags.
+  /// Returns the deliveries that are neither settled nor revoked, by their tags.
   const std::map<std::uint64_t, Ledger::MessageId>& held() const { return held_; }
 
  private:
@@ -44,6 +44,8 @@ class Worker final : public Client {
   void subscribe();
   void send_qos();
   void settle();
+  /// Acknowledges the revoked deliveries, which must not remove their messages.
+  void on_revoked(const v1::Range& tags);
   /// Checks that an earlier delivery of the message at `position` was settled or revoked.
   void check_revoked(Ledger::MessageId message, std::uint64_t position);
 
@@ -58,8 +60,7 @@ class Worker final : public Client {
   bool must_send_qos_ = false;
   std::uint64_t subscription_ = 0;
   std::map<std::uint64_t, Ledger::MessageId> held_;
-  /// The queue positions of the held deliveries that are not revoked, by tag. A resent message has
-  /// one id but two positions.
+  /// The queue positions of `held_`. A resent message has one id but two positions.
   std::map<std::uint64_t, std::uint64_t> positions_;
 };
 

@@ -16,6 +16,8 @@ namespace {
 
 /// The time for which a deliverable message may wait beside an idle worker.
 constexpr Duration kLongestWait = 20s;
+/// The time by which a revocation may follow another worker's delivery.
+constexpr Duration kLongestOverlap = 1s;
 /// Each partition is due this many of the deliveries that are examined, and must get a quarter.
 constexpr std::uint32_t kEqualShare = 8;
 
@@ -72,10 +74,13 @@ void WorkerPool::resize() {
 
 // ---- Safety
 
-void WorkerPool::on_delivered(const Worker& worker, Ledger::MessageId id) {
+void WorkerPool::on_delivered(const Worker& worker, std::uint64_t tag, Ledger::MessageId id) {
   world_.trace(worker.id(), fmt::format("holds #{} of key {}", id, key_of(id)));
   // A router that is cut off or dead loses its consumers' groups.
-  if (groups_ && !world_.happened("router_disturbed")) check_group(worker, id);
+  if (groups_ && !world_.happened("router_disturbed")) {
+    find_overlaps(worker, tag, id);
+    check_group_order(worker, id);
+  }
   if (strict_) check_strict_order(id);
   check_older_partitions(id);
   Job& job = jobs_[id];
@@ -90,15 +95,36 @@ void WorkerPool::on_delivered(const Worker& worker, Ledger::MessageId id) {
   if (has_poison_ && !poison_ && !job.acknowledged && world_.one_in(8)) poison_ = id;
 }
 
-void WorkerPool::check_group(const Worker& worker, Ledger::MessageId id) {
+void WorkerPool::find_overlaps(const Worker& worker, std::uint64_t tag, Ledger::MessageId id) {
   for (const Worker& other : workers_) {
-    for (const auto& [tag, held] : other.held()) {
-      // A worker that received a message twice has finished it with the first acknowledgement.
-      if (&other == &worker || key_of(held) != key_of(id) || jobs_[held].acknowledged) continue;
-      world_.fail(fmt::format("two consumers of a group: {} received #{} while {} held #{}",
-                              worker.id(), id, other.id(), held));
+    if (&other == &worker && !strict_) continue;
+    for (const auto& [other_tag, held] : other.held()) {
+      if (key_of(held) != key_of(id)) continue;
+      const std::string failure =
+          fmt::format("{}: {} received #{} while {} held #{}",
+                      strict_ ? "two deliveries of a key" : "two consumers of a group", worker.id(),
+                      id, other.id(), held);
+      if (!world_.happened("fault")) world_.fail(failure);
+      overlaps_.push_back(
+          {{{{&worker, tag}, {&other, other_tag}}}, world_.now() + kLongestOverlap, failure});
     }
   }
+}
+
+bool WorkerPool::review_overlaps(const Worker& worker) {
+  const auto is_gone = [](const auto& tag) { return !tag.first->held().contains(tag.second); };
+  std::erase_if(overlaps_, [&](const Overlap& overlap) {
+    return world_.happened("router_disturbed") || std::ranges::any_of(overlap.tags, is_gone);
+  });
+  bool takes_part = false;
+  for (const Overlap& overlap : overlaps_) {
+    if (world_.now() > overlap.deadline) world_.fail(overlap.failure);
+    takes_part |= overlap.tags[0].first == &worker || overlap.tags[1].first == &worker;
+  }
+  return takes_part;
+}
+
+void WorkerPool::check_group_order(const Worker& worker, Ledger::MessageId id) {
   for (Ledger::MessageId earlier = 0; earlier < id; ++earlier) {
     if (ledger_.messages()[earlier].stream != ledger_.messages()[id].stream) continue;
     const Job& job = jobs_[earlier];
@@ -113,14 +139,6 @@ void WorkerPool::check_strict_order(Ledger::MessageId id) {
     if (ledger_.messages()[earlier].stream == ledger_.messages()[id].stream &&
         !jobs_[earlier].acknowledged)
       overtaken_.emplace_back(earlier, id);
-  }
-  if (world_.happened("router_disturbed")) return;
-  for (const Worker& worker : workers_) {
-    for (const auto& [tag, held] : worker.held()) {
-      if (key_of(held) != key_of(id) || jobs_[held].acknowledged) continue;
-      world_.fail(fmt::format("two deliveries of a key: #{} arrived while {} held #{}", id,
-                              worker.id(), held));
-    }
   }
 }
 

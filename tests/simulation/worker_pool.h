@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -40,7 +41,10 @@ class WorkerPool {
   bool fails(Ledger::MessageId id) {
     return !released_ && (id == poison_ || (strict_ && world_.one_in(8)));
   }
-  void on_delivered(const Worker& worker, Ledger::MessageId id);
+  void on_delivered(const Worker& worker, std::uint64_t tag, Ledger::MessageId id);
+  /// Fails the run if an overlap has lasted too long. Returns true if `worker` is part of one, and
+  /// must therefore keep its deliveries.
+  bool review_overlaps(const Worker& worker);
   void on_acknowledged(Ledger::MessageId id) { jobs_[id].acknowledged = true; }
 
  private:
@@ -53,7 +57,16 @@ class WorkerPool {
     bool acknowledged = false;             // by any worker, which a fault may have undone
   };
 
-  void check_group(const Worker& worker, Ledger::MessageId id);
+  /// Two deliveries of a key that cannot both be valid. After a fault, a redelivery may arrive just
+  /// before the revocation of the first delivery, so this is a failure only if it lasts.
+  struct Overlap {
+    std::array<std::pair<const Worker*, std::uint64_t>, 2> tags;
+    TimePoint deadline;
+    std::string failure;
+  };
+
+  void find_overlaps(const Worker& worker, std::uint64_t tag, Ledger::MessageId id);
+  void check_group_order(const Worker& worker, Ledger::MessageId id);
   void check_strict_order(Ledger::MessageId id);
   void check_older_partitions(Ledger::MessageId id);
   /// Checks that the prompt worker receives every message that no other worker blocks.
@@ -91,6 +104,7 @@ class WorkerPool {
   std::deque<Worker> workers_;  // the first one is prompt
   std::map<Ledger::MessageId, Job> jobs_;
   std::vector<Ledger::MessageId> deliveries_;
+  std::vector<Overlap> overlaps_;
   /// Pairs of a message and a later one that overtook it. That is a failure unless the ledger
   /// exempts one of them, which it may learn only afterwards.
   std::vector<std::pair<Ledger::MessageId, Ledger::MessageId>> overtaken_;
