@@ -2,7 +2,8 @@
 // closes.
 //
 // The input is a sequence of messages: u16 header size, u16 body size (both little-endian), header,
-// bodies. A valid link field is appended to each header and overrides any in the input.
+// bodies. A valid link field is appended to each header and overrides any in the input. A message
+// with an empty header breaks the router's link to the node instead.
 #include "tests/fuzz/fuzzed_router.h"
 
 namespace {
@@ -46,6 +47,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
     rest.remove_prefix(header.size());
     const std::string_view bodies = rest.substr(0, bodies_size);
     rest.remove_prefix(bodies.size());
+    if (header.empty()) {
+      fuzzed.break_link();
+      continue;  // the next frame then finds the reclaim unanswered
+    }
     send(router, std::string(header), bodies, ++sequence);
     fuzzed.advance(std::chrono::milliseconds(100));
   }

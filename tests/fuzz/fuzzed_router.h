@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -36,8 +37,9 @@ class Clients final : public router::ClientOutput {
 };
 
 /// A fake node that confirms every publish, and has two messages for every new consumer and one for
-/// every get. It changes queues, exchanges and bindings by the real rules. To cause timeouts, it
-/// ignores other catalog requests, and the declare of a queue whose name ends with "!".
+/// every get. It gives back every second run of a reclaim. It changes queues, exchanges and
+/// bindings by the real rules. To cause timeouts, it ignores other catalog requests, and the
+/// declare of a queue whose name ends with "!".
 class Node final : public router::NodeChannel {
  public:
   void reset(const Status&) override {}
@@ -54,14 +56,11 @@ class Node final : public router::NodeChannel {
     }
     SEGUE_CHECK(size == 0);
     for (const v1::ConsumerCommand& command : frame.consumers().commands()) {
-      if (!command.has_subscribe()) continue;
-      fill(*replies_.emplace_back().mutable_deliveries()->add_deliveries(), command.consumer(), 2,
-           command.subscribe().reports_positions());
+      if (command.has_subscribe()) subscribe(command.consumer(), command.subscribe());
     }
     for (const v1::PeerSettle& settle : frame.settles().settles()) {
       if (settle.confirm_id() == 0) continue;
-      auto& event = *replies_.emplace_back().mutable_consumer_events()->add_events();
-      event.mutable_settle_ok()->set_confirm_id(settle.confirm_id());
+      add_event(settle.consumer()).mutable_settle_ok()->set_confirm_id(settle.confirm_id());
     }
     for (const v1::QueueRequest& request : frame.queue_requests().requests()) {
       v1::QueueReply& reply = *replies_.emplace_back().mutable_queue_replies()->add_replies();
@@ -76,6 +75,10 @@ class Node final : public router::NodeChannel {
     SEGUE_CHECK(catalog_.apply(entry));
     *replies_.emplace_back().mutable_catalog_feed()->add_entries() = std::move(entry);
   }
+  /// Loses the replies that the router has not received, except for catalog entries.
+  void break_link() {
+    std::erase_if(replies_, [](const v1::NodeFrame& frame) { return !frame.has_catalog_feed(); });
+  }
   bool has_replies() const { return !replies_.empty(); }
   void send_replies(router::Router& router) {
     for (v1::NodeFrame& frame : std::exchange(replies_, {}))
@@ -83,6 +86,29 @@ class Node final : public router::NodeChannel {
   }
 
  private:
+  static constexpr std::uint64_t kGeneration = 7;
+
+  v1::ConsumerEvent& add_event(std::uint64_t consumer) {
+    v1::ConsumerEvent& event = *replies_.emplace_back().mutable_consumer_events()->add_events();
+    event.set_consumer(consumer);
+    return event;
+  }
+
+  void subscribe(std::uint64_t consumer, const v1::Subscribe& terms) {
+    const bool receives = terms.receiver() == v1::Subscribe::RECEIVER_CONSUMER;
+    delivered_[consumer] = terms.delivered();
+    if (receives) add_event(consumer).mutable_subscribed()->set_subscribed_ms(1);
+    if (terms.has_reclaim()) {
+      v1::Reclaimed& reclaimed = *add_event(consumer).mutable_reclaimed();
+      reclaimed.set_generation(kGeneration);
+      for (int i = 0; i < terms.reclaim().runs_size(); i += 2)
+        *reclaimed.add_runs() = terms.reclaim().runs(i);
+    }
+    if (!receives) return;
+    fill(*replies_.emplace_back().mutable_deliveries()->add_deliveries(), consumer, 2,
+         terms.reports_positions());
+  }
+
   void answer(const v1::CatalogRequest& request) {
     const v1::CatalogOperation& operation = request.operation();
     if (operation.kind_case() > v1::CatalogOperation::kUnbind ||
@@ -105,20 +131,28 @@ class Node final : public router::NodeChannel {
 
   /// The messages are empty, and have the last published header.
   void fill(v1::NodeDelivery& delivery, std::uint64_t consumer, std::uint32_t count,
-            bool reports_positions = false) const {
+            bool reports_positions = false) {
     MessageBatchBuilder builder;
     for (std::uint32_t i = 0; i < count; ++i) builder.add(header_, {});
     v1::RawDeliveryBatch batch;
     batch.set_messages(builder.take().batch);
     for (std::uint32_t i = 1; reports_positions && i <= count; ++i) batch.add_offsets(i);
     delivery.set_consumer(consumer);
-    delivery.set_first_number(1);
+    delivery.set_first_number(delivered_[consumer] + 1);
+    delivered_[consumer] += count;
+    delivery.set_lane(1);
+    // Leave a gap, so that each batch is a run of its own.
+    delivery.set_first_sequence(last_sequence_ + 2);
+    last_sequence_ += count + 1;
+    delivery.set_generation(kGeneration);
     delivery.set_count(count);
     delivery.set_batch(batch.SerializeAsString());
   }
 
   std::vector<v1::NodeFrame> replies_;
   std::string header_;
+  std::map<std::uint64_t, std::uint64_t> delivered_;  // the last delivery number, by consumer
+  std::uint64_t last_sequence_ = 0;
   CatalogState catalog_;
   SeededRandom random_{2};
 };
@@ -151,10 +185,7 @@ inline v1::CatalogEntry first_catalog_entry() {
 struct FuzzedRouter {
   FuzzedRouter() {
     router.add_node("n1", "", node);
-    v1::PeerHelloOk hello;
-    hello.set_catalog_leader(true);
-    hello.set_publish_window_bytes(1 << 20);
-    router.on_node_up("n1", hello);
+    connect_node();
     node.change_catalog(first_catalog_entry());
     node.send_replies(router);
   }
@@ -167,6 +198,19 @@ struct FuzzedRouter {
     return config;
   }
 
+  void connect_node() {
+    v1::PeerHelloOk hello;
+    hello.set_catalog_leader(true);
+    hello.set_publish_window_bytes(1 << 20);
+    router.on_node_up("n1", hello);
+  }
+  /// Replaces the link to the node, so that the router reclaims its consumers' deliveries.
+  void break_link() {
+    node.break_link();
+    router.on_node_down("n1", "the link broke");
+    connect_node();
+    router.end_iteration();
+  }
   /// Lets the node reply, and `elapsed` pass.
   void advance(Duration elapsed) {
     node.send_replies(router);
