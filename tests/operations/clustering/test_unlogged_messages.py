@@ -107,6 +107,7 @@ def test_a_long_job_survives_a_crash(broker):
 
     eventually(lambda: all(map(is_on_disk, broker.config["nodes"])))
     broker.kill(leader)
+    channel.send(spec.Basic.Nack(1, requeue=True))
     repeat = take(channel, 1)[0]
     assert repeat.body == body and repeat.method.redelivered
 

@@ -63,8 +63,7 @@ def test_links_survive_and_keep_their_credit(cluster, open_session, fault):
     numbers = [sender.publish(message(body)) for body in range(3, 20)]
     assert [sender.outcome(number) for number in numbers] == [ACCEPTED] * 17
     deliveries = [receiver.receive() for _ in range(4)]
-    # A node that has stopped requeues the unsettled messages. Settling their old deliveries then has no effect.
-    expected = list(range(3 if fault == "move" else 0, 20))
+    expected = list(range(3, 20))
     for delivery in held + deliveries:
         receiver.settle(delivery)
     wait_for_counts(cluster, queue, len(expected) - 4)

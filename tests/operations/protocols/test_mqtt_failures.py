@@ -118,10 +118,7 @@ def test_a_connected_client_keeps_its_receive_maximum(request, fault, qos, name)
         assert subscriber.pending == []
         for message in held:
             subscriber.ack(message)
-        rest = subscriber.drain()
-        assert [text for text in payloads(rest) if text not in "ab"] == list("cde")
-        repeats = [one for one, text in zip(rest, payloads(rest)) if text in "ab"]
-        assert all(one.dup for one in repeats) if qos == 1 and fault != "move" else repeats == []
+        assert payloads(subscriber.drain()) == list("cde")
 
 
 def test_the_record_of_an_interrupted_exchange_is_removed(make_cluster, name):
@@ -163,9 +160,7 @@ def test_a_temporary_subscriber_is_disconnected_only_if_its_queue_has_lost_messa
             heal(cluster)
         subscriber.ack(first)
         stomp.ack(first_frame)
-        eventually(lambda: subscriber.message().payload == b"second")
-        while (frame := stomp.message()).body != b"second":
-            stomp.ack(frame)
+        assert subscriber.message().payload == stomp.message().body == b"second"
 
 
 def test_a_session_expires_while_another_router_is_dead(broker, name):

@@ -82,22 +82,23 @@ def test_keys_stay_with_their_workers_through_two_failures(make_cluster, replica
     publish(KEYS[0])
     early = Worker(cluster, "r1").channel
     early.basic_nack(early.basic_get("k")[0].delivery_tag)
-    workers = [Worker(cluster, router).consume(prefetch=3) for router in ("r1", "r2", "r1", "r2")]
+    workers = [Worker(cluster, router).consume() for router in ("r1", "r2", "r1", "r2")]
     publish(*KEYS[1:])
     assert_one_worker_per_key(workers, len(KEYS))
 
-    for _ in range(2):
-        parts = eventually(lambda: (queue := status(cluster, "k")).get("messages") == len(KEYS)
+    for failure in 1, 2:
+        parts = eventually(lambda: (queue := status(cluster, "k")).get("messages") == failure * len(KEYS)
                            and queue.get("partitions", [queue]))
         node = max(parts, key=lambda part: part["messages"])["node"]
-        expected = count(workers) + sum(part["messages"] for part in parts if part["node"] == node)
         cluster.kill(node)
         if not replicated:
             cluster.start(node)
-        assert_one_worker_per_key(workers, expected)
+        publish(*KEYS)
+        assert_one_worker_per_key(workers, (failure + 1) * len(KEYS))
         if replicated:
             cluster.start(node)
             cluster.wait_until_in_sync()
+    assert count(workers) == 3 * len(KEYS)
 
     successor = Worker(cluster, "r1").consume()
     for worker in workers:
@@ -110,15 +111,16 @@ def test_keys_stay_with_their_workers_through_two_failures(make_cluster, replica
 def test_a_key_stays_with_its_worker_when_the_link_breaks(make_cluster):
     cluster = make(make_cluster)
     publish = declare(cluster)
-    holder = Worker(cluster, "r2").consume(prefetch=1)
-    publish("a")
-    holder.wait_for("a")
+    holder = Worker(cluster, "r2").consume()
+    publish("a:1")
+    holder.wait_for("a:1")
     rival = Worker(cluster, "r1").consume()
     cluster.pause("r2")
     cluster.wait_for_log("n1", "event=peer_down kind=router peer=r2")
+    publish("a:2")
     cluster.resume("r2")
     eventually(lambda: count([holder, rival]) == 2)
-    assert holder.bodies == ["a", "a"]
+    assert holder.bodies == ["a:1", "a:2"]
 
 
 @pytest.mark.parametrize("limit", [{"x-max-length": 2}, {"x-message-ttl": 600_000}], ids=["length", "ttl"])
@@ -162,7 +164,7 @@ def hold(cluster, how):
     ("consumer", "close"), ("consumer", "router"), ("cancelled", "ack"), ("cancelled", "disconnect"), ("get", "nack"),
     ("get", "router"),
 ])
-def test_a_kept_key_follows_its_shard_and_moves_on_when_the_worker_is_done(make_cluster, how, end):
+def test_a_held_key_follows_its_shard_and_moves_on_when_the_worker_is_done(make_cluster, how, end):
     cluster = make(make_cluster, nodes=2)
     publish = declare(cluster)
     publish("a:1", "a:2")
@@ -177,7 +179,7 @@ def test_a_kept_key_follows_its_shard_and_moves_on_when_the_worker_is_done(make_
 
     {"ack": holder.finish, "nack": lambda: holder.channel.basic_nack(1), "close": holder.channel.close,
      "disconnect": holder.connection.close, "router": lambda: cluster.kill("r2")}[end]()
-    assert rival.wait_for("a:2") == ["b", "c", "a:1", "a:2"]
+    assert rival.wait_for("a:2") == ["b", "c", *["a:1"] * (end != "ack"), "a:2"]
 
 
 def test_a_key_moves_on_if_its_router_does_not_return_to_the_restarted_node(make_cluster):
@@ -198,7 +200,7 @@ def test_a_key_moves_on_if_its_router_does_not_return_to_the_restarted_node(make
     assert holder.received() == ["a:1"]
 
 
-def test_the_consumer_timeout_frees_a_kept_key(make_cluster):
+def test_the_consumer_timeout_frees_a_key_that_was_held_through_a_crash(make_cluster):
     cluster = make(make_cluster)
     publish = declare(cluster)
     publish("a:1")
@@ -208,8 +210,7 @@ def test_the_consumer_timeout_frees_a_kept_key(make_cluster):
     publish("b")
     assert rival.wait_for("b") == ["b"]
     cluster.api("PUT", "policies/%2F/p", {"pattern": "^k$", "definition": {"consumer-timeout": 1000}})
-    rival.wait_for("a:1")
-    assert holder.channel.is_open
+    assert rival.wait_for("a:1") == ["b", "a:1"] and holder.bodies == ["a:1"]
 
 
 @pytest.mark.parametrize("with_leader", [False, True], ids=["alone", "with the leader"])

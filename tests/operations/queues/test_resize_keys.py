@@ -187,8 +187,6 @@ def test_a_key_waits_for_a_worker_that_has_held_it_since_before_a_failure(cluste
     channel.declare("k", arguments=BY_ID | {"x-message-groups": True})
     worker = start_jobs(cluster, ["long"])
     interrupt(cluster, "k", "kill")
-    # Only the worker's claim on the key is left in the old partition.
-    assert channel.call(spec.Queue.Purge(queue="k")).message_count == 1
     resize(cluster, 2)
     send(cluster, ["long", "other"], [1])
     taker = consumer(cluster, 100)

@@ -31,12 +31,13 @@ def test_an_orderly_restart_keeps_the_messages(cluster, kind):
     publish(cluster, "mine", BODIES)
     assert bodies(take(channel, 10, ack=False)) == BODIES[:10]
     cluster.restart("n1")
-    again = take(channel, 50)
-    assert bodies(again) == BODIES[:50] and all(one.method.redelivered for one in again[:10])
-    take(channel, 10, ack=False)
+    channel.ack(10, multiple=True)
+    assert bodies(take(channel, 40)) == BODIES[10:50]
+    assert bodies(take(channel, 10, ack=False)) == BODIES[50:60]
 
     cluster.restart("n1")
     publish(cluster, "mine", [b"later"])
+    channel.send(spec.Basic.Nack(60, multiple=True, requeue=True))
     assert bodies(take(channel, 51)) == BODIES[50:] + [b"later"]
 
 
