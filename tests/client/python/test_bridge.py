@@ -191,10 +191,10 @@ def test_jobs_are_confirmed_only_once_stored_and_survive_a_router_restart(name, 
         refused, _, reply = pipeline.recv_multipart()
         assert refused == jobs.pop() and reply.startswith(b"ERROR WINDOW_FULL")
 
-        worker.send(b"done")  # this acknowledgement cannot reach the broker
+        worker.send(b"done")  # this acknowledgement reaches the broker after the restart
         cluster.start("r1")
         assert sorted(pipeline.recv_multipart() for _ in jobs) == sorted([job, b"", b"OK"] for job in jobs)
         done = {work(worker)[0] for _ in range(20)}
         worker.close()
         wait_for_counts(connection, name, consumers=0, unacked=0)
-        assert done | set(drain(connection, name)) == {b"held", *jobs}
+        assert done | set(drain(connection, name)) == set(jobs)

@@ -24,8 +24,13 @@ def shutdown():
 
 
 @pytest.fixture
-def cluster(shutdown):
-    with tcp_cluster(routers=3, timeouts=PATIENT | {"shutdown": shutdown}) as started:
+def grace():
+    return "60s"
+
+
+@pytest.fixture
+def cluster(shutdown, grace):
+    with tcp_cluster(routers=3, timeouts=PATIENT | {"shutdown": shutdown, "claim_grace": grace}) as started:
         yield started
 
 
@@ -51,7 +56,19 @@ def ask_to_move(cluster, stack):
 
 
 @pytest.mark.parametrize("prefetch", ["5", "default"])
-def test_a_job_that_runs_while_its_router_stops_is_not_repeated(start, cluster, connection, prefetch):  # noqa: F811
+def test_a_client_moves_with_its_running_job(start, cluster, connection, prefetch):  # noqa: F811
+    fill(connection, connection.declare_queue("jobs").name, 5)
+    worker = start(endpoints(cluster)).do(f"consume jobs {prefetch}")
+    assert worker("receive") == "0"
+    assert cluster.stop("r1") == 0
+    assert (worker("ended"), worker("confirm")) == ("no", "ok")
+    assert worker("repeat 4 receive") == "1 2 3 4"
+    assert counts(connection, "jobs") == (0, 4)
+
+
+@pytest.mark.parametrize("grace", ["0s"])
+@pytest.mark.parametrize("prefetch", ["5", "default"])
+def test_a_stopping_router_waits_for_a_job_without_a_claim(start, cluster, connection, prefetch):  # noqa: F811
     for queue in "jobs", "results", "service":
         connection.declare_queue(queue)
     requests = connection.consume("service")
@@ -111,7 +128,7 @@ def test_a_get_waits_for_the_next_router_and_a_deleted_queue_leaves_no_job(clust
 
 def test_other_protocols_do_not_wait_for_a_native_job(start, cluster, connection):  # noqa: F811
     fill(connection, connection.declare_queue("jobs").name, 1)
-    assert start(endpoints(cluster)).do("consume jobs")("receive") == "0"
+    assert start(endpoints(cluster))("get jobs") == "0"
     other = amqp_client.Connection(cluster.address(listener="amqp"))
     cluster.processes["r1"].send_signal(signal.SIGTERM)
     eventually(lambda: sessions(cluster)["r1"] <= 1)
@@ -122,7 +139,7 @@ def test_other_protocols_do_not_wait_for_a_native_job(start, cluster, connection
 
 
 @pytest.mark.parametrize("shutdown", ["1s"])
-@pytest.mark.parametrize("arguments", [{}, {"x-queue-type": "stream"}], ids=["queue", "stream"])
+@pytest.mark.parametrize("arguments, grace", [({}, "0s"), ({"x-queue-type": "stream"}, "60s")], ids=["queue", "stream"])
 def test_a_client_that_is_still_busy_stays_and_resumes(start, cluster, connection, arguments):  # noqa: F811
     connection.declare_queue("jobs", arguments=arguments)
     worker = start(endpoints(cluster)).do("consume jobs 3")

@@ -73,21 +73,18 @@ def test_consumers_resume_after_failover_and_node_restart():
         fill(connection, "q", 3)
         consumer = connection.consume("q", prefetch=2)
         connection.ack_confirmed(consumer.receive(TIMEOUT))
-        stale = [consumer.receive(TIMEOUT), consumer.receive(TIMEOUT)]
+        held = [consumer.receive(TIMEOUT), consumer.receive(TIMEOUT)]
         cluster.kill(router_of(cluster, connection))
-        again = [consumer.receive(TIMEOUT), consumer.receive(TIMEOUT)]
-        assert [(each.body, each.redelivered) for each in again] == [(b"1", True), (b"2", True)]
-        stale[0].ack()
-        with fails_with("DISCONNECTED"):
-            connection.ack_confirmed(stale[1])
         connection.wait_for_confirm(connection.publish("q", b"3"))
-        assert connection.queue_status("q") == segue.QueueStatus(1, 2, 0, 1)
+        eventually(lambda: connection.queue_status("q") == segue.QueueStatus(1, 2, 0, 1))
+        connection.ack_confirmed(held.pop(0))
+        held.append(consumer.receive(TIMEOUT))
+        connection.publish_confirmed("q", b"4")
         cluster.kill("n1")
         cluster.start("n1")
-        for body in (b"1", b"2", b"3"):
-            delivery = consumer.receive(TIMEOUT)
-            assert delivery.body == body
+        for delivery in held:
             connection.ack_confirmed(delivery)
+        assert [each.body for each in (*held, consumer.receive(TIMEOUT))] == [b"2", b"3", b"4"]
 
 
 def test_an_old_delivery_cannot_settle_the_message_that_now_has_its_tag(proxy, connection, queue):

@@ -198,9 +198,9 @@ def test_buffered_deliveries_are_dropped_when_the_session_ends(start, connection
     eventually(lambda: client(f"ready {queue}") == "0")
     assert (client("receive"), client("ended")) == ("0", "no")
     with link.outage(client):
-        assert (client("ended"), client("receive 0.1")) == ("yes", "TIMEOUT")
+        assert (client("ended"), client("receive 0.1")) == ("no", "TIMEOUT")
         eventually(lambda: counts(connection, queue) == (100, 0))
-    assert client("ended") == "yes"
+    eventually(lambda: client("ended") == "yes")  # the router has seen the connection end, so the claim fails
     assert (client("receive"), client("ended")) == ("0*", "no")
     assert client("repeat 99 work").replace("*", "").split() == numbers(1, 100)
     eventually(lambda: counts(connection, queue) == (0, 0))
