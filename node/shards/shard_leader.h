@@ -91,14 +91,14 @@ class ShardLeader {
   /// The priority 0 sub-queue represents the whole queue, so deleting it also deletes the other
   /// sub-queues. In that case the queue must have no consumers and no waiting Get requests.
   void delete_lane(Lane& lane);
-  /// Retries delivery from the queues for which propose_watermark() failed because the log was
-  /// full.
   /// Sets the id of this period of serving, which the next enqueue or watermark logs. A later
   /// leader thereby knows whose deliveries refer to the positions in its log. See v1::Reclaim.
   void set_generation(std::uint64_t generation) { generation_ = unlogged_generation_ = generation; }
   std::uint64_t generation() const { return generation_; }
   /// Logs the generation, unless that has been done. Call when a consumer gets messages of `lane`.
   void log_generation(const Lane& lane);
+  /// Retries delivery from the queues for which propose_watermark() failed because the log was
+  /// full.
   void on_tick();
 
  private:

@@ -24,7 +24,8 @@ void HeldDeliveries::add(const v1::NodeDelivery& delivery, const RangeSet& settl
   if (delivery.lane() != 0) {
     if (delivery.generation() != generation_) move_to(delivery.generation(), settled);
     if ((now >= trimmed_at_ + kTrimInterval && !delivery.commits_stall()) ||
-        untrimmed_ + forgotten_.ranges().size() >= std::max(kRunsPerTrim, runs_.size() / 2))
+        untrimmed_ + forgotten_.ranges().size() >=
+            std::clamp(runs_.size() / 2, kRunsPerTrim, kMaxRuns / 4))
       trim(settled, now);
     const bool has_keys = static_cast<std::uint64_t>(delivery.keys_size()) == count;
     Run run{delivery.first_number(), 0, delivery.lane(), delivery.first_sequence(), 0};

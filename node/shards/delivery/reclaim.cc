@@ -31,9 +31,9 @@ v1::Reclaimed Reclaim::run(Consumer* former) {
 }
 
 void Reclaim::claim(Consumer& former) {
-  for (const std::uint64_t ticket : former.holder()->tickets())
-    claimed_.emplace(ticket, claimed_.size() + 1);
   std::uint64_t number = 0;
+  for (const std::uint64_t ticket : former.holder()->tickets()) claimed_.emplace(ticket, ++number);
+  number = 0;
   for (const std::uint64_t ticket : terms_.holder().tickets()) {
     if (++number >= consumer_.next_number()) break;
     for (const NumberRange& numbers : numbers_of(former, {ticket, ticket}))

@@ -139,11 +139,16 @@ bool Subscriptions::must_wait(PeerId peer, const v1::ConsumerCommand& command) {
 
 void Subscriptions::end_waits() {
   if (!awaited_.end_waits() && recovery_.empty()) return;
-  end_absent([this](const Consumer& consumer) {
+  std::set<ShardId> given_away;
+  end_absent([&](const Consumer& consumer) {
     const v1::Holder& holder = *consumer.holder();
-    return !awaited_.is_reserved(consumer.queue_id(),
-                                 consumer.announced_claims() ? holder.id() : holder.router());
+    if (awaited_.is_reserved(consumer.queue_id(),
+                             consumer.announced_claims() ? holder.id() : holder.router()))
+      return false;
+    if (!consumer.unacked().empty()) given_away.insert(consumer.shard());
+    return true;
   });
+  for (const ShardId shard : given_away) renew_generation(shard);
   for (const QueueId id : std::exchange(undecided_, {})) {
     Queue* const queue = queues_.find_queue(id);
     if (queue != nullptr && queue->readers) offer_active(*queue);
@@ -653,16 +658,7 @@ void Subscriptions::resume(PeerId peer, ShardId shard) {
     consumer->resume();
     // The router ignores what this node reports before the router has joined the shard.
     if (consumer->activated_ms() > 0) report_subscribed(*consumer);
-    if (const Lane* lane = consumer->unacked().empty()
-                               ? nullptr
-                               : queues_.find(consumer->unacked().first_queue())) {
-      ShardLeader& leader = shards_.of(*lane).leader;
-      leader.log_generation(*lane);
-      v1::ConsumerEvent event;
-      event.set_consumer(number);
-      event.set_generation(leader.generation());
-      output_.consumer_event(peer, std::move(event));
-    }
+    report_generation(*consumer);
     report_revoked(*consumer, consumer->cancelled(), v1::REVOKE_REASON_CANCELLED);
     if (!consumer->stopped()) after_change(*consumer);
   }
@@ -787,6 +783,30 @@ void Subscriptions::reclaim(Consumer& consumer, Consumer* former, const v1::Subs
   // Until the other deliveries are requeued, their groups may still name the new consumer as owner.
   if (!former->tasks().empty())
     add_task(*former, [owner = consumer.shared_from_this()](std::size_t&) { return Step::kDone; });
+}
+
+void Subscriptions::renew_generation(ShardId shard) {
+  ShardLeader& leader = shards_.at(shard).leader;
+  // The result is as random as the previous generation, and unrelated to the node's next ones.
+  constexpr std::uint64_t kMultiplier = 6364136223846793005;
+  leader.set_generation(leader.generation() * kMultiplier + 1);
+  for (const auto& [peer, state] : peers_) {
+    for (const auto& [number, consumer] : consumers_of(peer, shard)) {
+      if (!consumer->is_suspended()) report_generation(*consumer);
+    }
+  }
+}
+
+void Subscriptions::report_generation(const Consumer& consumer) {
+  if (consumer.unacked().empty()) return;
+  const Lane* const lane = queues_.find(consumer.unacked().first_queue());
+  if (lane == nullptr) return;
+  ShardLeader& leader = shards_.of(*lane).leader;
+  leader.log_generation(*lane);
+  v1::ConsumerEvent event;
+  event.set_consumer(consumer.number());
+  event.set_generation(leader.generation());
+  output_.consumer_event(consumer.peer(), std::move(event));
 }
 
 void Subscriptions::end_absent(const std::function<bool(const Consumer&)>& is_done) {

@@ -194,6 +194,11 @@ class Subscriptions {
   /// Continues the delivery numbers of a new consumer, answers its Reclaim, and ends `former`,
   /// which may be null.
   void reclaim(Consumer& consumer, Consumer* former, const v1::Subscribe& terms);
+  /// Starts a new generation, so that a router whose deliveries were given to others cannot reclaim
+  /// them after a later failure of this node.
+  void renew_generation(ShardId shard);
+  /// Tells the router that the consumer's deliveries belong to the shard's current generation.
+  void report_generation(const Consumer& consumer);
   /// Interrupts the absent consumers that `is_done` selects.
   void end_absent(const std::function<bool(const Consumer&)>& is_done);
   void unlist_holder(const Consumer& consumer);
