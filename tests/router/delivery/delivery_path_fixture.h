@@ -13,6 +13,9 @@ using std::chrono::seconds;
 /// Provides an open client session and the queues `a` (on n1) and `c` (on n2).
 class DeliveryPathTest : public RouterFixture {
  protected:
+  static constexpr std::uint64_t kLane = 5;
+  static constexpr std::uint64_t kGeneration = 9;
+
   void SetUp() override {
     begin();
     a = create_queue("a", 0);
@@ -54,6 +57,23 @@ class DeliveryPathTest : public RouterFixture {
     event.mutable_cancelled()->set_code(static_cast<std::uint32_t>(code));
     from_node(node, frame);
   }
+  /// Answers a Reclaim with the deliveries `numbers`, at the positions that delivery() gives them.
+  void reclaimed(const std::string& node, std::uint64_t id, const std::vector<NumberRange>& numbers,
+                 std::uint64_t generation = kGeneration) {
+    v1::NodeFrame frame;
+    auto& event = *frame.mutable_consumer_events()->add_events();
+    event.set_consumer(id);
+    event.mutable_reclaimed()->set_generation(generation);
+    for (const NumberRange& range : numbers) {
+      v1::HeldRun& run = *event.mutable_reclaimed()->add_runs();
+      run.set_first_number(range.first);
+      run.set_count(static_cast<std::uint32_t>(range.count()));
+      run.set_lane(kLane);
+      run.set_first_sequence(100 + range.first);
+    }
+    from_node(node, frame);
+  }
+  /// Builds a delivery whose sequence numbers are its delivery numbers plus 100.
   v1::NodeFrame delivery(std::uint64_t id, std::uint64_t first, std::uint32_t count,
                          const std::string& bodies) {
     v1::NodeFrame frame;
@@ -61,6 +81,9 @@ class DeliveryPathTest : public RouterFixture {
     one.set_consumer(id);
     one.set_first_number(first);
     one.set_count(count);
+    one.set_lane(kLane);
+    one.set_first_sequence(100 + first);
+    one.set_generation(kGeneration);
     v1::DeliveryBatch batch;
     batch.mutable_messages()->add_headers()->set_routing_key("a");
     for (std::uint32_t i = 0; i < count; ++i) {

@@ -215,19 +215,20 @@ TEST_F(DeliveryPathTest, ResumesConsumersWithContinuousTags) {
   deliver(id, 1, 3);
   client->next();
   down("n1");
-  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   EXPECT_TRUE(client->quiet());
   up("n1");
   const auto commands = n1.commands();
   ASSERT_EQ(commands.size(), 1u);
   EXPECT_EQ(commands[0].consumer(), id);
   EXPECT_EQ(commands[0].subscribe().queue_id(), a);
+  EXPECT_EQ(commands[0].subscribe().delivered(), 3u);
+  reclaimed("n1", id, {{1, 3}});
   subscribed("n1", id);
   EXPECT_TRUE(client->quiet());
-  deliver(id, 1, 2);
+  deliver(id, 4, 2);
   EXPECT_EQ(client->next().deliver().first_tag(), 4u);
   settle(7, 4, 5);
-  EXPECT_EQ(n1.settles().at(0).settled(0).tags().first(), 1u);
+  EXPECT_EQ(n1.settles().at(0).settled(0).tags().first(), 4u);
 }
 
 TEST_F(DeliveryPathTest, ResumesConsumersInOrderWithTheirSubscriptionTimes) {

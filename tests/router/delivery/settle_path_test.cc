@@ -112,22 +112,22 @@ TEST_F(DeliveryPathTest, IgnoresStaleTagsUnlessAConfirmIsRequested) {
   deliver(id, 1, 3);
   client->next();
   down("n1");
+  up("n1");
+  reclaimed("n1", id, {});
   EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   settle(7, 1, 2);
   EXPECT_TRUE(client->quiet());
-  // An ack that requests confirmation fails while the node is down, because the message will be
-  // redelivered.
+  // An ack that requests confirmation fails, because the message will be redelivered.
   settle(7, 3, 3, 50);
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kShardUnavailable));
-  up("n1");
-  n1.commands();
-  deliver(id, 1, 2);
+  deliver(id, 4, 2);
   client->next();
   settle(7, 2, 4, 51);
   const auto settles = n1.settles();
   ASSERT_EQ(settles.size(), 1u);
-  EXPECT_EQ(settles[0].settled(0).tags().first(), 1u);
-  EXPECT_EQ(settles[0].settled(0).tags().last(), 1u);
+  ASSERT_EQ(settles[0].settled_size(), 1);
+  EXPECT_EQ(settles[0].settled(0).tags().first(), 4u);
+  EXPECT_EQ(settles[0].settled(0).tags().last(), 4u);
   settle_ok("n1", id, settles[0].confirm_id());
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kShardUnavailable));
 }
@@ -143,10 +143,11 @@ TEST_F(DeliveryPathTest, RecognizesStaleTagsOfCancelledConsumers) {
   queue_reply("n1", fence);
   EXPECT_EQ(client->next_reply().request_id(), 2u);
   down("n1");
+  up("n1");
+  reclaimed("n1", id, {});
   EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   settle(7, 1, 1);
   EXPECT_TRUE(client->quiet());
-  up("n1");
   settle(7, 2, 3, 50);
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kShardUnavailable));
   // An undelivered tag and an unknown consumer are still invalid.
@@ -168,11 +169,13 @@ TEST_F(DeliveryPathTest, RecognizesStaleTagsOfConsumersCancelledDuringAnOutage) 
   cancel(7, 2);
   down("n1");
   EXPECT_EQ(client->next_reply().request_id(), 2u);
-  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
-  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   cancel(8, 3);
   EXPECT_EQ(client->next_reply().request_id(), 3u);
   up("n1");
+  for (const std::uint64_t id : {first, second}) {
+    reclaimed("n1", id, {});
+    EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
+  }
   for (const std::uint64_t consumer : {7, 8}) {
     settle(consumer, 1, 3, 50 + consumer);
     EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kShardUnavailable));

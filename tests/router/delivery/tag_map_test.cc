@@ -26,6 +26,12 @@ class TagMapTest : public ::testing::Test {
     return text + (settled.stale ? "stale" : "") + (settled.invalid.empty() ? "" : "invalid");
   }
 
+  void lose(ConsumerId subscription, NumberRange own_tags) {
+    RangeSet lost;
+    lost.add(own_tags);
+    tags.on_lost(subscription, lost);
+  }
+
   const ConsumerId one{1};
   const ConsumerId two{2};
   TagMap tags{one, 0, {}};
@@ -53,10 +59,24 @@ TEST_F(TagMapTest, AnExtensionLeavesTheDeliveryUnsettled) {
 TEST_F(TagMapTest, OnlyTheTagsOfALostSubscriptionAreStale) {
   tags.add(one, {1, 1}, true);
   tags.add(two, {1, 1}, true);
-  tags.on_lost(one);
+  lose(one, {1, 1});
   tags.add(one, {2, 2}, true);
   EXPECT_EQ(tags.unsettled(), 2u);
   EXPECT_EQ(settle(1, 3), "1:2-2 2:1-1 stale");
+  EXPECT_EQ(tags.unsettled(), 0u);
+}
+
+TEST_F(TagMapTest, ALossInsideARunLeavesItsOtherDeliveriesValid) {
+  tags.add(two, {1, 1}, true);
+  tags.add(one, {11, 16}, true);
+  lose(one, {13, 14});
+  lose(one, {13, 14});
+  EXPECT_EQ(tags.unsettled(one), 4u);
+  EXPECT_EQ(tags.unsettled(), 5u);
+  EXPECT_EQ(settle(3, 4), "1:12-12 stale");
+  EXPECT_EQ(settle(5, 6), "1:15-15 stale");
+  EXPECT_EQ(settle(1, 2), "1:11-11 2:1-1 ");
+  EXPECT_EQ(settle(7, 7), "1:16-16 ");
   EXPECT_EQ(tags.unsettled(), 0u);
 }
 

@@ -138,12 +138,15 @@ TEST_F(ShardRoutesTest, ALostHandoverResubscribesOnlyThatShard) {
   answer("n1", v1::ShardAttach::STEP_LEAVE);
   answer("n2", v1::ShardAttach::STEP_JOIN, false);
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kShardUnavailable));
-  EXPECT_EQ(client->next().revoked().reason(), v1::REVOKE_REASON_REQUEUED);
   EXPECT_TRUE(n2.settles().empty());
   const auto commands = n2.commands();
   ASSERT_EQ(commands.size(), 1u);
   EXPECT_EQ(commands[0].subscribe().queue_id(), a);
-  from_node("n2", delivery(id, 1, 1, "x"), "x");
+  const auto& runs = commands[0].subscribe().reclaim().runs();
+  ASSERT_EQ(runs.size(), 2);
+  EXPECT_EQ(runs[0].state(), v1::HeldRun::STATE_ACKED);
+  reclaimed("n2", id, {{1, 2}});
+  from_node("n2", delivery(id, 3, 1, "x"), "x");
   EXPECT_EQ(client->next().deliver().first_tag(), 3u);
 }
 
