@@ -262,6 +262,7 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, v1::Subscribe t
     offer_active(*queue);
   } else {
     queue->readers->ring.offer(consumer);
+    notify_groups(*queue, &MessageGroups::on_credit, consumer);
   }
   // If the consumer has become active, offer_active() has answered already.
   if (queue->readers->active != &consumer || !queue->readers->is_decided)
