@@ -5,6 +5,8 @@
 
 #include <set>
 
+#include "common/base/ranges_within.h"
+
 namespace segue {
 namespace {
 
@@ -24,6 +26,19 @@ TEST(RangeSet, JoinsRangesThatTouchOrOverlap) {
   set.add({5, 11});
   EXPECT_EQ(ranges_of(set), (Ranges{{1, 12}}));
   EXPECT_EQ(set.count(), 12u);
+}
+
+TEST(RangeSet, DividesBoundsIntoTheRangesWithinAndOutside) {
+  RangeSet set;
+  EXPECT_EQ(ranges_outside(set, {2, 4}), (Ranges{{2, 4}}));
+  set.add({3, 5});
+  set.add({8, 8});
+  EXPECT_EQ(ranges_within(set, {4, 9}), (Ranges{{4, 5}, {8, 8}}));
+  EXPECT_EQ(ranges_outside(set, {4, 9}), (Ranges{{6, 7}, {9, 9}}));
+  EXPECT_EQ(ranges_outside(set, {0, 8}), (Ranges{{0, 2}, {6, 7}}));
+  EXPECT_EQ(ranges_outside(set, {3, 5}), Ranges{});
+  EXPECT_EQ(ranges_outside(set, {1, 0}), Ranges{}) << "the bounds of no deliveries";
+  EXPECT_EQ(ranges_outside(set, {8, UINT64_MAX}), (Ranges{{9, UINT64_MAX}}));
 }
 
 TEST(RangeSet, JoinsAdjacentNumbers) {

@@ -1,3 +1,4 @@
+#include "node/shards/delivery/awaited_routers.h"
 #include "tests/node/shards/host/memory_data_center_fixture.h"
 
 namespace segue::node {
@@ -170,11 +171,14 @@ TEST_F(DisplacementTest, PositionsSurviveRestartsAndAreNotReused) {
   settle(1, 2, 2, v1::OUTCOME_ACK, 1);
   run_until_idle();
   restart();
+  for (const PeerId router : {kRouter, kSecond}) center->on_consumers_resumed(router);
   displace(kRouter, 1);
   EXPECT_EQ(positions_of(1), (Positions{0, 2}));
   settle(1, 1, 2, v1::OUTCOME_ACK, 1);
   run_until_idle();
   reopen();
+  center->on_peer_up(kRouter, {.kind = v1::PEER_KIND_ROUTER, .id = "r1"});
+  tick(AwaitedRouters::kMaxWait);
   publish({"m4"}, {1});
   displace(kRouter, 1);
   EXPECT_EQ(positions_of(1), Positions{3});

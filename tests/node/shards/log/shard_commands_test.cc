@@ -75,6 +75,7 @@ TEST(ShardCommands, DirectEncodingMatchesProtobuf) {
                       kNoExpiration},
                      {QueueId{10}, Sequence{1}, {}, {}, {}, 0, 0}};
   command.refusals = {{6, QueueId{11}}};
+  command.generation = UINT64_MAX;
   command.taken = {QueueId{12}, {{3, 4}}, 1'700};
   const std::string bytes = encode_command(ShardCommand(command));
 
@@ -83,14 +84,14 @@ TEST(ShardCommands, DirectEncodingMatchesProtobuf) {
   parsed.mutable_delay_end()->mutable_enqueue()->clear_batch();
   parsed.mutable_delay_end()->mutable_enqueue()->mutable_targets(0)->mutable_messages()->Truncate(
       1);
-  EXPECT_EQ(
-      parsed.ShortDebugString(),
-      "delay_end { enqueue { time_ms: 17 producer_id: \"p\" producer_epoch: 4 "
-      "settled_below: 5 seqs { last: 7 } seqs { first: 300 last: 1099511627776 } "
-      "targets { queue_id: 9 first_sequence: 100 messages: 1 delivery_watermark: 101 "
-      "dedupe_window_ms: 60000 dedupe_max: 12 first_dead_number: 7 ttl_ms: -1 } "
-      "targets { queue_id: 10 first_sequence: 1 ttl_ms: 0 } refusals { seq: 6 queue_id: 11 } } "
-      "from { queue_id: 12 sequences { first: 3 last: 4 } rest_until_ms: 1700 } }");
+  EXPECT_EQ(parsed.ShortDebugString(),
+            "delay_end { enqueue { time_ms: 17 producer_id: \"p\" producer_epoch: 4 "
+            "settled_below: 5 seqs { last: 7 } seqs { first: 300 last: 1099511627776 } "
+            "targets { queue_id: 9 first_sequence: 100 messages: 1 delivery_watermark: 101 "
+            "dedupe_window_ms: 60000 dedupe_max: 12 first_dead_number: 7 ttl_ms: -1 } "
+            "targets { queue_id: 10 first_sequence: 1 ttl_ms: 0 } refusals { seq: 6 queue_id: 11 } "
+            "generation: 18446744073709551615 } "
+            "from { queue_id: 12 sequences { first: 3 last: 4 } rest_until_ms: 1700 } }");
   ASSERT_TRUE(parsed.ParseFromString(bytes));
   EXPECT_EQ(parsed.SerializeAsString(), bytes);
 }
@@ -102,6 +103,7 @@ TEST(ShardCommands, OtherCommandsRoundTrip) {
       RequeueCommand{{{QueueId{2}, {{7, 7}}, 0, RequeueKind::kSharedCrash}}},
       DeleteQueueCommand{QueueId{3}},
       DeliveryWatermarkCommand{QueueId{4}, Sequence{77}},
+      DeliveryWatermarkCommand{.queue = QueueId{4}, .watermark = {}, .generation = UINT64_MAX},
       DeadLetterCommand{1234, v1::DEAD_REASON_EXPIRED, {{QueueId{5}, 17, {{4, 6}, {2, 2}}}}}};
   for (const ShardCommand& command : commands) {
     const std::string bytes = encode_command(command);
