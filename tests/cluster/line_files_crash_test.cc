@@ -31,7 +31,19 @@ class LineFilesCrash : public testing::Test {
     }
     return std::make_unique<Process>("segue", arguments);
   }
-  TestCluster cluster_{{.routers = 2, .nodes = 3}};
+  /// Waits for the end of the grace period of a command that has exited without claiming its lines.
+  bool wait_until_none_is_held() {
+    client::Connection connection = cluster_.connect();
+    return eventually([&] {
+      const auto status = connection.admin().queue_status("lines");
+      return status && status->unacked == 0;
+    });
+  }
+
+  TestCluster cluster_{
+      {.routers = 2,
+       .nodes = 3,
+       .yaml = "timeouts: {claim_grace: 2s, reconnect_min: 5ms, reconnect_max: 50ms}\n"}};
 };
 
 TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
@@ -70,6 +82,7 @@ TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
     std::istringstream out(consume->stdout_text());
     for (std::string line; std::getline(out, line);) consumed.insert(line);
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+    ASSERT_TRUE(wait_until_none_is_held()) << cluster_.logs();
     const auto rest = segue({"consume", "lines", "--until-empty"});
     const auto ended = rest->wait(milliseconds(90'000));
     ASSERT_TRUE(ended == 0 || ended == 3) << rest->stderr_text();
@@ -116,6 +129,7 @@ TEST_F(LineFilesCrash, ACountedConsumeLosesNothingWhenItsRouterIsKilled) {
   std::ifstream file(path);
   for (std::string line; std::getline(file, line); ++lines) seen.insert(line);
   EXPECT_TRUE(code != 0 || lines == kMany) << lines;
+  ASSERT_TRUE(wait_until_none_is_held()) << cluster_.logs();
   const auto rest = segue({"consume", "lines", "--until-empty"});
   const auto ended = rest->wait(milliseconds(60'000));
   ASSERT_TRUE(ended == 0 || ended == 3) << rest->stderr_text();

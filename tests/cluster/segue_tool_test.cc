@@ -95,7 +95,7 @@ TEST_F(SegueToolDefaults, RoundTripsAFileByteForByte) {
   EXPECT_EQ(empty.code, 3);
 }
 
-TEST(SegueConsume, CountFailsIfConsumedMessagesWillBeRedelivered) {
+TEST(SegueConsume, CountPrintsEachMessageOnceThroughANodeCrash) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 2});
   cluster.start_all();
   const std::vector<std::string> environment{"SEGUE_ROUTER=" + cluster.endpoint("r1")};
@@ -103,19 +103,23 @@ TEST(SegueConsume, CountFailsIfConsumedMessagesWillBeRedelivered) {
   ASSERT_TRUE(connection.admin().declare_queue("q"));
   client::MessageHeader header;
   header.routing_key = "q";
-  for (int i = 1; i <= 150; ++i) {
-    ASSERT_TRUE(connection.publisher().publish(header, "line " + std::to_string(i) + "."));
-  }
-  ASSERT_TRUE(connection.publisher().wait_for_confirms(std::chrono::seconds(30)));
+  std::string expected;
+  const auto publish = [&](int first, int last) {
+    for (int i = first; i <= last; ++i) {
+      const std::string line = "line " + std::to_string(i) + ".";
+      ASSERT_TRUE(connection.publisher().publish(header, line));
+      expected += line + "\n";
+    }
+    ASSERT_TRUE(connection.publisher().wait_for_confirms(std::chrono::seconds(30)));
+  };
+  publish(1, 150);
   Process consume("segue", {"consume", "q", "--count", "200"}, environment);
   ASSERT_TRUE(consume.wait_for_stdout("line 150.")) << consume.stderr_text();
   cluster.kill("n1");
   cluster.start("n1");
-  const auto code = consume.wait();
-  ASSERT_TRUE(code.has_value());
-  EXPECT_NE(*code, 0);
-  EXPECT_NE(consume.stderr_text().find("be redelivered"), std::string::npos)
-      << consume.stderr_text();
+  publish(151, 200);
+  EXPECT_EQ(consume.wait(), 0) << consume.stderr_text();
+  EXPECT_EQ(consume.stdout_text(), expected);
 }
 
 TEST_F(SegueTool, ConsumeStopsAtTheCountAndLeavesTheRestUntouched) {

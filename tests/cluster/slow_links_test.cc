@@ -55,8 +55,27 @@ class SlowLinks : public testing::Test {
     EXPECT_EQ(connection.reconnects(), 0u);
   }
 
+  /// Whether a race decides if a consumer keeps its delivery or receives the message again.
+  enum class Redelivery { kNever, kPossible };
+
+  /// Expects that the queue still exists, and that it has the message of `held` until that is
+  /// acked.
+  void expect_kept(client::Connection& connection, client::Consumer& consumer,
+                   const client::Delivery& held, Redelivery redelivery) {
+    if (const auto acked = held.ack_confirmed().get(); !acked) {
+      ASSERT_EQ(redelivery, Redelivery::kPossible) << acked.error().to_string() << cluster_.logs();
+      const auto again = consumer.next(kLong);
+      ASSERT_TRUE(again) << again.error().to_string() << cluster_.logs();
+      EXPECT_EQ(again->body(), "kept");
+    }
+    ASSERT_TRUE(connection.publisher().publish(client::PreparedHeader::to_queue("q"), "next"));
+    const auto next = consumer.next(kLong);
+    ASSERT_TRUE(next) << next.error().to_string() << cluster_.logs();
+    EXPECT_EQ(next->body(), "next");
+  }
+
   /// Pauses a process while a consumer holds a message from a queue with every kind of limit.
-  void expect_nothing_lost_in_pause_of(const std::string& id) {
+  void expect_nothing_lost_in_pause_of(const std::string& id, Redelivery redelivery) {
     cluster_.start_all();
     client::Connection connection = cluster_.connect();
     declare(connection, "q",
@@ -64,18 +83,17 @@ class SlowLinks : public testing::Test {
     auto consumer = connection.subscribe("q");
     ASSERT_TRUE(consumer);
     ASSERT_TRUE(connection.publisher().publish(client::PreparedHeader::to_queue("q"), "kept"));
-    ASSERT_TRUE(consumer->next(kLong));
+    const auto held = consumer->next(kLong);
+    ASSERT_TRUE(held);
     cluster_.process(id).kill(SIGSTOP);
     std::this_thread::sleep_for(kDelay + std::chrono::milliseconds(300));
     cluster_.process(id).kill(SIGCONT);
-    const auto again = consumer->next(kLong);
-    ASSERT_TRUE(again) << again.error().to_string() << cluster_.logs();
-    EXPECT_EQ(again->body(), "kept");
+    expect_kept(connection, *consumer, *held, redelivery);
   }
 
   /// Runs `interrupt`, which ends the session of a consumer that holds a message. The message would
   /// be lost if that counted as a failed delivery or as the consumer leaving.
-  void expect_redelivery_after(const std::function<void()>& interrupt) {
+  void expect_nothing_lost_in(Redelivery redelivery, const std::function<void()>& interrupt) {
     cluster_.start_all();
     client::Connection connection = connect_to(cluster_.endpoint("r1"));
     client::QueueOptions options;
@@ -85,11 +103,10 @@ class SlowLinks : public testing::Test {
     auto consumer = connection.subscribe("q");
     ASSERT_TRUE(consumer);
     ASSERT_TRUE(connection.publisher().publish(client::PreparedHeader::to_queue("q"), "kept"));
-    ASSERT_TRUE(consumer->next(kLong));
+    const auto held = consumer->next(kLong);
+    ASSERT_TRUE(held);
     interrupt();
-    const auto again = consumer->next(kLong);
-    ASSERT_TRUE(again) << again.error().to_string() << cluster_.logs();
-    EXPECT_EQ(again->body(), "kept");
+    expect_kept(connection, *consumer, *held, redelivery);
   }
 
   TestCluster cluster_{
@@ -132,15 +149,15 @@ TEST_F(SlowLinks, AnIdleConsumeWaitsForAMessageThatIsStillArriving) {
 }
 
 TEST_F(SlowLinks, APausedNodeDeletesNothing) {
-  expect_nothing_lost_in_pause_of("n1");
+  expect_nothing_lost_in_pause_of("n1", Redelivery::kNever);
 }
 
 TEST_F(SlowLinks, APausedRouterCausesNoDeletion) {
-  expect_nothing_lost_in_pause_of("r1");
+  expect_nothing_lost_in_pause_of("r1", Redelivery::kPossible);
 }
 
 TEST_F(SlowLinks, APauseOfTheWholeClusterDeletesNothing) {
-  expect_redelivery_after([&] {
+  expect_nothing_lost_in(Redelivery::kPossible, [&] {
     for (const char* id : {"r1", "n1"}) cluster_.process(id).kill(SIGSTOP);
     std::this_thread::sleep_for(kDelay);
     for (const char* id : {"n1", "r1"}) cluster_.process(id).kill(SIGCONT);
@@ -148,7 +165,7 @@ TEST_F(SlowLinks, APauseOfTheWholeClusterDeletesNothing) {
 }
 
 TEST_F(SlowLinks, ARouterRestartDeletesNothing) {
-  expect_redelivery_after([&] {
+  expect_nothing_lost_in(Redelivery::kNever, [&] {
     EXPECT_EQ(cluster_.process("r1").terminate(), 0);
     cluster_.start("r1");
   });

@@ -42,7 +42,7 @@ class Conformance : public ::testing::Test {
 
   SharedCluster& shared_cluster() {
     if (!shared_cluster_) {
-      shared_cluster_ = std::make_unique<SharedCluster>();
+      shared_cluster_ = std::make_unique<SharedCluster>(yaml_);
       EXPECT_TRUE(shared_cluster_->start()) << shared_cluster_->cluster().logs();
     }
     return *shared_cluster_;
@@ -124,6 +124,9 @@ class Conformance : public ::testing::Test {
     std::printf("%d operations\n", performed_);
   }
 
+  /// Additional settings for the cluster, which starts with the first program.
+  std::string yaml_;
+
  private:
   std::unique_ptr<SharedCluster> shared_cluster_;
   int programs_ = 0;
@@ -135,6 +138,8 @@ TEST_F(Conformance, RandomProgramsMatchTheModel) {
 }
 
 TEST_F(Conformance, RandomProgramsMatchTheModelAcrossKills) {
+  // The model does not track time, so the jobs of a killed router must not wait for a claim.
+  yaml_ = "timeouts: {claim_grace: 0s, reconnect_min: 5ms, reconnect_max: 50ms}\n";
   expect_conformance(2, {.operations = 40, .restarts = true});
 }
 

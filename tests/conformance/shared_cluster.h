@@ -12,7 +12,9 @@ namespace segue::conformance {
 /// A router and two nodes, reused by successive test programs. Not thread-safe.
 class SharedCluster {
  public:
-  SharedCluster() : cluster_({.routers = 1, .nodes = 2, .shards = 4}) {}
+  /// `yaml` has additional settings.
+  explicit SharedCluster(const std::string& yaml = "")
+      : cluster_({.routers = 1, .nodes = 2, .shards = 4, .yaml = yaml}) {}
 
   /// Starts the cluster. Returns false if it does not become ready.
   bool start();

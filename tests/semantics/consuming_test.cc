@@ -261,8 +261,12 @@ TEST_F(Consuming, Line20DeliveryCountsSurviveANodeRestart) {
     const Delivery delivery = next(consumer);
     EXPECT_EQ(delivery.delivery_count(), 3u);
     delivery.requeue();
-    EXPECT_EQ(next(consumer).delivery_count(), 4u);
+    const Delivery last = next(consumer);
+    EXPECT_EQ(last.delivery_count(), 4u);
+    consumer.close();
+    last.requeue();  // an unsettled delivery would stay with this session through the restart
   }
+  wait_for_ready("q", 1);
   // Wait for a publish confirm, which implies that the earlier requeues are on disk too.
   publish_routed("", "q", "last");
   for (const std::string& id : cluster().node_ids()) cluster().kill(id);
@@ -270,7 +274,7 @@ TEST_F(Consuming, Line20DeliveryCountsSurviveANodeRestart) {
   Consumer consumer = subscribe("q");
   const Delivery delivery = next(consumer);
   EXPECT_TRUE(delivery.redelivered());
-  EXPECT_GE(delivery.delivery_count(), 4u);
+  EXPECT_EQ(delivery.delivery_count(), 5u);
   delivery.ack();
 }
 

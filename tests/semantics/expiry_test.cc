@@ -71,7 +71,7 @@ TEST_F(Expiry, Line25TtlKeepsRunningAcrossRestartsAndRequeues) {
     publish_routed("", "q", "m");
     const auto held = other.get("q");
     ASSERT_TRUE(held && *held);
-    // An unacked message does not expire, but the crash requeues it.
+    // An unacked message does not expire, but closing the connection requeues it.
     crash_nodes();
   }
   ASSERT_TRUE(eventually([&] { return ready("q") == 0; }));

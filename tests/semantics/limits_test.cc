@@ -70,6 +70,9 @@ TEST_F(Limits, Line26UnackedMessagesCountOnlyOnceRequeued) {
   publish_routed("", "q", "3");
   EXPECT_EQ(admin().queue_status("q")->ready, 2u);
   crash_nodes();
+  (*held)->requeue();
+  wait_for("q",
+           [](const v1::QueueDescription& now) { return now.ready() == 2 && now.unacked() == 0; });
   EXPECT_EQ(take("q"), (Bodies{"2", "3"}));
 }
 
