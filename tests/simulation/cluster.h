@@ -29,6 +29,8 @@ struct Layout {
   std::uint64_t held_wal_bytes = ReplicationConfig().held_wal_bytes;
   std::uint64_t free_disk_limit = 16 << 10;
   bool floods = false;  // if true, a random run ends with a backlog that fills the disks
+  /// If true, a random run has long jobs, and its faults often hit a router.
+  bool provokes_claims = false;
   /// If set, changes the configuration before any server starts. It does not list the nodes yet.
   std::function<void(ClusterConfig&)> adjust_config = {};
 

@@ -150,6 +150,12 @@ void Faults::start() {
     }
   }
   max_interval_ = 2s + world_.up_to(15s);
+  if (cluster_.layout().provokes_claims) {
+    max_interval_ = 3s;
+    std::ranges::copy_if(candidates, std::back_inserter(kinds_), [](const Kind& kind) {
+      return std::string_view(kind.name).starts_with("router_");
+    });
+  }
   schedule();
   // A move or takeover takes only milliseconds, so faults at random times would rarely hit one.
   world_.on_event([this](std::string_view event) {

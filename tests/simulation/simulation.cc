@@ -103,11 +103,12 @@ void Simulation::run_random() {
   }
   start_contest();
   if (world_.one_in(2)) start_workers(2 * half);
-  if (!world_.one_in(3)) {
+  const bool provokes_claims = cluster_.layout().provokes_claims;
+  if (provokes_claims || !world_.one_in(3)) {
     const ShardId shard(static_cast<std::uint16_t>(world_.below(Cluster::kShards)));
     start_long_jobs(shard, LongJobs::Settings::random(world_)).vary_within(2 * half);
   }
-  const bool faulty = !world_.one_in(5);
+  const bool faulty = provokes_claims || !world_.one_in(5);
   if (faulty) faults_.start();
   for (const QueuePlan& queue : queues_) {
     if (queue.kind != QueuePlan::kFair) continue;

@@ -21,6 +21,13 @@ Layout single_copy(std::uint64_t seed) {
   return seed % 3 == 0 ? Layout{.claim_grace = 1s} : Layout{};
 }
 
+Layout provoking_claims(std::uint64_t seed) {
+  Layout layout = seed % 4 == 0 ? Layout::random_replicated(seed) : single_copy(seed);
+  layout.floods = false;
+  layout.provokes_claims = true;
+  return layout;
+}
+
 class RandomSimulation : public ::testing::TestWithParam<std::uint64_t> {
  protected:
   /// Runs this test's share of `seeds` seeds, or of 10,000 in a soak.
@@ -50,6 +57,10 @@ TEST_P(RandomSimulation, SingleCopy) {
 
 TEST_P(RandomSimulation, Replicated) {
   run(Layout::random_replicated, 120);
+}
+
+TEST_P(RandomSimulation, Claims) {
+  run(provoking_claims, 64);
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, RandomSimulation, ::testing::Range<std::uint64_t>(0, kSeedGroups));
