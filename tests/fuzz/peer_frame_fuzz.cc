@@ -66,6 +66,11 @@ bool parse(Message& message, std::string_view bytes) {
   return message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
 }
 
+/// Names the peer, because a node keeps the deliveries of a lost link only for a known router.
+void connect_router(node::MemoryDataCenter& host, PeerId peer) {
+  host.on_peer_up(peer, {v1::PEER_KIND_ROUTER, "r" + std::to_string(peer.value), 1});
+}
+
 void dispatch_item(node::MemoryDataCenter& host, std::uint8_t kind, std::string_view message,
                    std::string_view bodies) {
   const PeerId peer{1u + kind / 128};
@@ -93,6 +98,7 @@ void dispatch_item(node::MemoryDataCenter& host, std::uint8_t kind, std::string_
     }
     default:
       host.on_peer_lost(peer);
+      connect_router(host, peer);
   }
 }
 
@@ -122,6 +128,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
     host.add_queue(definition);
   }
   host.end_of_catalog_load();
+  for (const PeerId peer : {PeerId{1}, PeerId{2}}) connect_router(host, peer);
   for (std::uint64_t items = 0; !rest.empty() && items < kMaxItems; ++items) {
     const auto kind = static_cast<std::uint8_t>(rest[0]);
     rest.remove_prefix(1);
