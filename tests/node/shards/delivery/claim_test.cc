@@ -191,7 +191,7 @@ TEST_F(ClaimTest, AClaimedDeliverySurvivesABrokenLinkAndARestart) {
   EXPECT_EQ(third.run(1).first_sequence(), 2u);
 }
 
-TEST_F(ClaimTest, FailsIfTheNodeRestartsWhileNoRouterHasTheConsumer) {
+TEST_F(ClaimTest, FailsIfTheNodeCrashesWhileNoRouterHasTheConsumer) {
   create();
   leave(hold({"a"}));
   crash();
@@ -199,6 +199,93 @@ TEST_F(ClaimTest, FailsIfTheNodeRestartsWhileNoRouterHasTheConsumer) {
   resume_routers();
   EXPECT_EQ(answer(next), "");
   EXPECT_EQ(receive(next), "a*");
+}
+
+TEST_F(ClaimTest, AnOrderlyRestartKeepsTheDeliveriesTheKeysAndACancelledJob) {
+  create_strict();
+  leave(hold({"a1", "b1", "c1", "a2", "b2", "c2"}));
+  cancel_job(2);
+  restart();
+  resume_routers();
+  Worker other = start(kOther);
+  pass(kGrace / 2);
+  EXPECT_EQ(receive(other), "");
+  Worker next = claim(kRouter, 2, {ticket(1, 2), ticket(1, 1)}, "paused: true");
+  unsubscribe(next.number, /*requeue=*/false);
+  EXPECT_EQ(answer(next), "1 2");
+  const v1::RevokedDeliveries revoked = event_of(next, v1::ConsumerEvent::kRevoked).revoked();
+  EXPECT_EQ(revoked.reason(), v1::REVOKE_REASON_CANCELLED);
+  EXPECT_EQ(revoked.numbers(0).last(), 1u);
+  EXPECT_EQ(receive(other), "c1*");
+  finish(next, 1, 1, v1::OUTCOME_REQUEUE);
+  EXPECT_EQ(receive(other), "b2*");
+  finish(next, 2, 2);
+  EXPECT_EQ(receive(other), "a2*");
+}
+
+TEST_F(ClaimTest, TwoOrderlyRestartsKeepTheRoleOfAConsumerThatWasAlive) {
+  create();
+  hold({"a"}, "exclusive: true");
+  for (int round = 0; round < 2; ++round) {
+    restart();
+    resume_routers();
+  }
+  const Worker other = start(kOther);
+  EXPECT_EQ(state_of(other), "");
+  Worker next = claim(kOther, 2, {ticket(1, 1)}, "exclusive: true");
+  EXPECT_EQ(answer(next), "1");
+  EXPECT_EQ(state_of(other), "403");
+}
+
+TEST_F(ClaimTest, ARouterThatOutlivesAnOrderlyRestartReclaimsFromTheStoredClaim) {
+  create();
+  Worker worker = hold({"a", "b"});
+  restart();
+  worker.run(1).set_state(v1::HeldRun::STATE_ACKED);
+  EXPECT_EQ(reclaim(worker), "1 2");
+  resume_routers();
+  pass(kGrace);
+  EXPECT_EQ(counts(), "0+1");
+}
+
+TEST_F(ClaimTest, TheGracePeriodKeepsRunningWhileTheNodeIsStopped) {
+  using std::chrono::seconds;
+  create();
+  leave(hold({"a"}));
+  pass(seconds(10));
+  stop();
+  clock.advance(seconds(10));
+  crash();
+  resume_routers();
+  pass(seconds(9));
+  EXPECT_EQ(counts(), "0+1");
+  pass(seconds(1));
+  EXPECT_EQ(counts(), "1+0");
+}
+
+TEST_F(ClaimTest, AStoredClaimThatHasExpiredDelaysNothing) {
+  create();
+  leave(hold({"a"}, "exclusive: true"));
+  stop();
+  clock.advance(kGrace);
+  crash();
+  resume_routers();
+  Worker other = start(kOther);
+  pass(std::chrono::milliseconds(100));
+  EXPECT_EQ(receive(other), "a*");
+}
+
+TEST_F(ClaimTest, AStoredClaimIsNotUsedAgainAfterItsMessageWasRedelivered) {
+  create();
+  leave(hold({"a"}));
+  restart();
+  resume_routers();
+  Worker second = claim(kOther, 2);
+  EXPECT_EQ(receive(second), "a*");
+  crash();
+  Worker outdated = claim(kRouter, 3, {ticket(1, 1)});
+  resume_routers();
+  EXPECT_EQ(answer(outdated), "");
 }
 
 TEST_F(ClaimTest, NewConsumersWaitForAnIdleExclusiveOne) {

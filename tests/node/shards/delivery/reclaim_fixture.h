@@ -126,11 +126,16 @@ class ReclaimFixture : public MemoryDataCenterTest, public PolicySource {
     open();
     for (const PeerId peer : {kRouter, kOther}) connect(peer);
   }
-  /// Like crash(), but shuts the node down in order first.
+  /// Shuts the node down in order. crash() then starts it from its checkpoint.
+  void stop() {
+    bool done = false;
+    center->begin_shutdown([&] { done = true; });
+    for (int i = 0; i < 100 && !done; ++i) run_iteration();
+    ASSERT_TRUE(done);
+  }
   void restart() {
-    options.incarnation += 1000;
-    reopen();
-    for (const PeerId peer : {kRouter, kOther}) connect(peer);
+    stop();
+    crash();
   }
   void checkpoint() {
     disk.wanted_checkpoints = {ShardId{kShard}};
