@@ -13,6 +13,7 @@ constexpr Duration kMaxDeferral = std::chrono::seconds(1);
 void Departure::begin(const v1::Reconnect& request, TimePoint now) {
   deadline_ = now + std::chrono::milliseconds(request.timeout_ms());
   reason_ = request.reason();
+  is_only_router_ = request.is_only_router();
   parts_.consumers.pause(request.consumers());
 }
 
@@ -39,7 +40,7 @@ void Departure::reset() {
 
 bool Departure::awaits_jobs() const {
   // A claim keeps a job, but not the queue in which the job may expect a message.
-  return parts_.consumers.has_jobs(parts_.calls.awaits_reply() ||
+  return parts_.consumers.has_jobs(is_only_router_ || parts_.calls.awaits_reply() ||
                                    parts_.consumers.reads_temporary_queue());
 }
 

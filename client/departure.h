@@ -49,6 +49,7 @@ class Departure {
   const Parts parts_;
   std::optional<TimePoint> deadline_;
   std::string reason_;
+  bool is_only_router_ = false;
   bool defers_work_ = false;
   TimePoint defers_until_{};
 };

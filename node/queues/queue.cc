@@ -82,7 +82,8 @@ std::string Lane::display_name() const {
 
 void Lane::count_files() {
   QueueTotals& totals = messages.totals();
-  if (std::exchange(files_counted, true)) return;
+  if (files_counted) return;
+  files_counted = true;
   totals.file_bytes += kLaneFileBytes;
   totals.overhead_bytes += kLaneFileBytes;
 }

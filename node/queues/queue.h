@@ -50,11 +50,11 @@ struct Lane {
   std::uint32_t dead_slot = kNoSlot;
   std::uint32_t delay_slot = kNoSlot;
   std::uint32_t backoff_slot = kNoSlot;
-  bool defined = false;      // true once the queue's settings are loaded from the catalog
-  bool hidden = false;       // true while the shard is a follower; see QueueTable::hide()
-  bool exported = false;     // true while the shard logs its transient queues for a move or a stop
-  bool handed_over = false;  // true if the messages come from a move or an orderly stop
-  bool files_counted = false;  // see count_files()
+  bool defined = false;   // true once the queue's settings are loaded from the catalog
+  bool hidden = false;    // true while the shard is a follower; see QueueTable::hide()
+  bool exported = false;  // true while the shard logs its transient queues for a move or a stop
+  bool handed_over : 1 = false;    // true if the messages come from a move or an orderly stop
+  bool files_counted : 1 = false;  // see count_files()
   /// True after a restart or failover, while routers may still reclaim some of the ready messages.
   bool awaits_holders = false;
 

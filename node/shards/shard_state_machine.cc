@@ -133,6 +133,7 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   if (state.has_seal()) seal_ = SealCommand{state.seal().copy(), state.seal().record_version()};
   time_ms_ = state.time_ms();
   generation_ = state.generation();
+  claims_.assign(state.claims().begin(), state.claims().end());
   next_dead_number_ = std::max(next_dead_number_, state.next_dead_letter());
   replica_.position = {state.last_entry().epoch(), state.last_entry().index()};
   replica_.catalog_index = state.last_entry().catalog_index();
@@ -204,6 +205,7 @@ std::string ShardStateMachine::snapshot() const {
   state.set_kept_transient_id(kept_transient_id_);
   state.set_time_ms(time_ms_);
   state.set_generation(generation_);
+  for (const std::string& claim : claims_) state.add_claims(claim);
   state.set_next_dead_letter(next_dead_number_);
   if (seal_) {
     state.mutable_seal()->set_copy(seal_->copy);

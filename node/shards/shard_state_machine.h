@@ -102,6 +102,13 @@ class ShardStateMachine {
   std::uint64_t epoch() const { return epoch_; }
   const std::optional<SealCommand>& seal() const { return seal_; }
   std::int64_t time_ms() const { return time_ms_; }
+  /// Adds v1::ShardState.claims to the following checkpoints, together with their `generation`.
+  void store_claims(std::vector<std::string> claims, std::uint64_t generation) {
+    claims_ = std::move(claims);
+    generation_ = generation;
+  }
+  bool has_claims() const { return !claims_.empty(); }
+  std::vector<std::string> take_claims() { return std::exchange(claims_, {}); }
   /// See v1::ShardState.generation.
   std::uint64_t generation() const { return generation_; }
 
@@ -193,6 +200,7 @@ class ShardStateMachine {
   std::optional<SealCommand> seal_;
   std::int64_t time_ms_ = 0;
   std::uint64_t generation_ = 0;
+  std::vector<std::string> claims_;
   std::uint64_t next_dead_number_ = 0;   // above the numbers of all logged dead letters
   std::uint64_t first_dead_number_ = 0;  // the lowest number that this leader may assign
   storage::MissingMessages missing_;

@@ -23,6 +23,7 @@ void SessionMover::ask_to_move(Session& session, std::string reason) const {
   v1::Reconnect& reconnect = *frame.mutable_reconnect();
   reconnect.set_timeout_ms(static_cast<std::uint32_t>(timeout_ / std::chrono::milliseconds(1)));
   reconnect.set_reason(std::move(reason));
+  reconnect.set_is_only_router(catalog_.state().routers().endpoints_size() <= 1);
   for (const Consumer* consumer : delivery_.consumers(session)) {
     const v1::QueueDefinition* const queue = catalog_.state().find_queue(consumer->queue());
     if (queue != nullptr && !queue->exclusive()) reconnect.add_consumers(consumer->number);

@@ -84,8 +84,9 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   bool announced_claims() const { return holder_ && holder_->router().empty(); }
 
   void subscribe(Queue& queue, const v1::Subscribe& request);
-  /// Sets the subscription time of a consumer that displaces others. See DisplacementOrder.
+  /// Sets the subscription time of a consumer that displaces others, or that is absent.
   void set_subscribed_ms(std::int64_t time_ms) { subscribed_ms_ = time_ms; }
+  void set_activated_ms(std::int64_t time_ms) { activated_ms_ = time_ms; }
   void read_stream(StreamCursor cursor) {
     stream_ = std::make_unique<StreamCursor>(std::move(cursor));
     reports_positions_ = true;

@@ -97,17 +97,23 @@ void AwaitedRouters::move_to(ShardId shard, v1::DeliveryState& state) {
   state.set_awaits_routers(shards_.erase(shard) > 0);
   std::erase_if(reservations_, [&](const auto& entry) {
     if (entry.second.shard != shard) return false;
-    v1::QueueReservation& moved = *state.add_reservations();
-    moved.set_queue_id(entry.first.first.value);
-    moved.set_router(entry.first.second);
-    moved.set_has_role(entry.second.has_role);
-    moved.set_admits_standbys(entry.second.admits_standbys);
-    if (entry.second.is_claim) {
-      const auto left_ms = (entry.second.until - clock_.now) / std::chrono::milliseconds(1);
-      moved.set_claim_ms(static_cast<std::uint32_t>(std::max<std::int64_t>(left_ms, 1)));
-    }
+    *state.add_reservations() = describe(entry.first.first, entry.first.second);
     return true;
   });
+}
+
+v1::QueueReservation AwaitedRouters::describe(QueueId queue, const std::string& id) const {
+  const Reservation& reservation = reservations_.at({queue, id});
+  v1::QueueReservation described;
+  described.set_queue_id(queue.value);
+  described.set_router(id);
+  described.set_has_role(reservation.has_role);
+  described.set_admits_standbys(reservation.admits_standbys);
+  if (reservation.is_claim) {
+    const auto left_ms = (reservation.until - clock_.now) / std::chrono::milliseconds(1);
+    described.set_claim_ms(static_cast<std::uint32_t>(std::max<std::int64_t>(left_ms, 1)));
+  }
+  return described;
 }
 
 bool AwaitedRouters::awaits(ShardId shard, QueueId queue,

@@ -78,6 +78,8 @@ class AwaitedRouters {
   bool is_reserved(QueueId queue, const std::string& id) const {
     return reservations_.contains({queue, id});
   }
+  /// Returns the reservation with its remaining time. Requires is_reserved().
+  v1::QueueReservation describe(QueueId queue, const std::string& id) const;
   /// Returns the id of the router, or an empty string if `peer` is not one.
   std::string router_of(PeerId peer) const;
 

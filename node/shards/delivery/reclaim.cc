@@ -8,6 +8,48 @@
 
 namespace segue::node {
 
+namespace {
+
+/// Appends the deliveries `numbers`, whose messages start at `first`, with one run for each key.
+void add_runs(const Lane& lane, NumberRange numbers, Sequence first, v1::HeldRun::State state,
+              google::protobuf::RepeatedPtrField<v1::HeldRun>& runs) {
+  const bool has_keys = lane.groups && state != v1::HeldRun::STATE_ACKED;
+  const auto step = static_cast<std::uint32_t>(has_keys ? 1 : numbers.count());
+  v1::HeldRun* held = nullptr;
+  for (std::uint64_t i = 0; i < numbers.count(); i += step) {
+    const MessageGroups::Key key = has_keys ? lane.groups->key_at(first.next(i)) : 0;
+    if (held == nullptr || held->key() != key) {
+      held = runs.Add();
+      held->set_first_number(numbers.first + i);
+      held->set_lane(lane.messages.id().value);
+      held->set_first_sequence(first.value + i);
+      held->set_key(key);
+      held->set_state(state);
+    }
+    held->set_count(held->count() + step);
+  }
+}
+
+}  // namespace
+
+v1::Reclaim describe_held(QueueTable& queues, Consumer& consumer, std::uint64_t generation) {
+  v1::Reclaim reclaim;
+  reclaim.set_generation(generation);
+  const auto add = [&](const std::vector<NumberRange>& ranges, v1::HeldRun::State state) {
+    for (const NumberRange& numbers : ranges) {
+      for (const Unacked::Numbered& part : consumer.unacked().find(numbers)) {
+        if (const Lane* const lane = queues.find(part.queue))
+          add_runs(*lane, part.numbers, part.first, state, *reclaim.mutable_runs());
+      }
+    }
+  };
+  const NumberRange all{1, consumer.next_number()};
+  add(ranges_outside(consumer.cancelled(), all), v1::HeldRun::STATE_UNSETTLED);
+  add(ranges_within(consumer.cancelled(), all), v1::HeldRun::STATE_CANCELLED);
+  std::ranges::sort(*reclaim.mutable_runs(), {}, &v1::HeldRun::first_number);
+  return reclaim;
+}
+
 v1::Reclaimed Reclaim::run(Consumer* former) {
   answer_.set_generation(shard_.leader.generation());
   if (former != nullptr && former->holder()->attempt() != terms_.holder().attempt()) {
@@ -125,20 +167,9 @@ void Reclaim::accept(Lane& lane, const Unacked::Run& run, std::uint64_t first_nu
   shard_.leader.log_generation(lane);
   // A claim gives no numbers to the deliveries that it acknowledges.
   if (first_number == 0) return;
-  const bool has_keys = lane.groups && !is_acked;
-  v1::HeldRun* held = nullptr;
-  for (std::uint32_t i = 0; i < run.count; i += has_keys ? 1 : run.count) {
-    const MessageGroups::Key key = has_keys ? lane.groups->key_at(run.first.next(i)) : 0;
-    if (held == nullptr || held->key() != key) {
-      held = answer_.add_runs();
-      held->set_first_number(first_number + i);
-      held->set_lane(run.queue.value);
-      held->set_first_sequence(run.first.value + i);
-      held->set_key(key);
-      held->set_state(is_acked ? v1::HeldRun::STATE_ACKED : v1::HeldRun::STATE_UNSETTLED);
-    }
-    held->set_count(held->count() + (has_keys ? 1 : run.count));
-  }
+  add_runs(lane, {first_number, first_number + run.count - 1}, run.first,
+           is_acked ? v1::HeldRun::STATE_ACKED : v1::HeldRun::STATE_UNSETTLED,
+           *answer_.mutable_runs());
 }
 
 }  // namespace segue::node

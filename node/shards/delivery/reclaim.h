@@ -11,6 +11,9 @@
 
 namespace segue::node {
 
+/// Returns the Reclaim that would give a consumer its unacknowledged deliveries again.
+v1::Reclaim describe_held(QueueTable& queues, Consumer& consumer, std::uint64_t generation);
+
 /// Gives a returning consumer the deliveries that its client still holds, and repeats the
 /// acknowledgements that the failure may have lost (docs/decisions/0073). Skips every delivery that
 /// it cannot prove to be the same message. Reactor thread only.

@@ -26,13 +26,16 @@ class RecoveredLanes {
   void begin(ShardId id, const v1::DeliveryState* moved);
   /// Ends the wait of a shard that stops serving, and records it in `state`.
   void move_to(ShardId id, v1::DeliveryState& state);
-  /// Lets the lanes continue whose shards no longer await routers.
+  /// Lets the lanes continue that have nothing to reclaim, or whose shards no longer await routers.
   void end_waits(const AwaitedRouters& awaited);
 
-  bool empty() const { return lanes_.empty(); }
+  /// Removes and returns the stored claims whose queues are ready for them.
+  std::vector<v1::StoredClaim> take_claims();
+
+  bool empty() const { return lanes_.empty() && claims_.empty(); }
   /// Returns true if a lane of the queue waits.
   bool contains(const Queue& queue) const {
-    return !empty() &&
+    return !lanes_.empty() &&
            (queue.awaits_holders || std::ranges::any_of(queue.lanes, &Lane::awaits_holders));
   }
 
@@ -41,6 +44,7 @@ class RecoveredLanes {
   ShardTable& shards_;
   const LoopTime& clock_;
   std::map<ShardId, std::vector<QueueId>> lanes_;
+  std::multimap<ShardId, v1::StoredClaim> claims_;
 };
 
 }  // namespace segue::node

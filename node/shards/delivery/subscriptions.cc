@@ -118,6 +118,7 @@ CreditClaim& Subscriptions::claim_for_gets(Consumer& consumer, const Queue& queu
 
 void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) {
   if (deferred_.handle_command(peer, command)) return;
+  if (command.has_subscribe()) restore_claims();
   if (must_wait(peer, command)) return deferred_.add(peer, command);
   handle_command(peer, command);
 }
@@ -139,6 +140,7 @@ bool Subscriptions::must_wait(PeerId peer, const v1::ConsumerCommand& command) {
 
 void Subscriptions::end_waits() {
   if (!awaited_.end_waits() && recovery_.empty()) return;
+  restore_claims();
   std::set<ShardId> given_away;
   end_absent([&](const Consumer& consumer) {
     const v1::Holder& holder = *consumer.holder();
@@ -784,6 +786,48 @@ void Subscriptions::reclaim(Consumer& consumer, Consumer* former, const v1::Subs
   // Until the other deliveries are requeued, their groups may still name the new consumer as owner.
   if (!former->tasks().empty())
     add_task(*former, [owner = consumer.shared_from_this()](std::size_t&) { return Step::kDone; });
+}
+
+void Subscriptions::store_claims(ShardId shard) {
+  for (const PeerId peer : peers_ | std::views::keys | std::ranges::to<std::vector>()) {
+    for (const auto& [number, consumer] : consumers_of(peer, shard)) {
+      if (consumer->announced_claims() && !consumer->is_absent()) set_aside(*consumer, "");
+    }
+  }
+  const std::uint64_t generation = shards_.at(shard).leader.generation();
+  std::vector<std::string> claims;
+  for (const auto& [number, consumer] : consumers_of(Consumer::kAbsentPeer, shard)) {
+    if (!awaited_.is_reserved(consumer->queue_id(), consumer->holder()->id())) continue;
+    v1::StoredClaim claim;
+    v1::MovedConsumer saved;
+    consumer->save(saved, clock_.now);
+    v1::Subscribe& terms = *claim.mutable_terms() = saved.terms();
+    terms.set_delivered(saved.delivered());
+    *terms.mutable_reclaim() = describe_held(queues_, *consumer, generation);
+    *claim.mutable_reservation() = awaited_.describe(consumer->queue_id(), terms.holder().id());
+    claim.set_until_ms(clock_.wall_ms + claim.reservation().claim_ms());
+    claims.push_back(claim.SerializeAsString());
+  }
+  if (!claims.empty()) shards_.at(shard).state.store_claims(std::move(claims), generation);
+}
+
+void Subscriptions::restore_claims() {
+  for (v1::StoredClaim& claim : recovery_.take_claims()) {
+    const v1::Subscribe& terms = claim.terms();
+    Queue& queue = *queues_.find_queue(QueueId{terms.queue_id()});
+    const std::shared_ptr<Consumer> consumer =
+        find_for_gets(Consumer::kAbsentPeer, ++last_absent_number_, queue)->shared_from_this();
+    consumer->subscribe(queue, terms);
+    consumer->stop();
+    consumer->set_subscribed_ms(terms.subscribed_ms());
+    consumer->set_activated_ms(terms.activated_ms());
+    consumer->continue_after(terms.delivered());
+    Reclaim(queues_, shards_.of(queue), disk_, *consumer, terms, clock_.now).run(nullptr);
+    claim.mutable_reservation()->set_claim_ms(static_cast<std::uint32_t>(std::clamp<std::int64_t>(
+        claim.until_ms() - clock_.wall_ms, 1, std::max(claim.reservation().claim_ms(), 1U))));
+    awaited_.reserve(consumer->shard(), claim.reservation());
+    set_aside(*consumer, "");
+  }
 }
 
 void Subscriptions::renew_generation(ShardId shard) {

@@ -85,6 +85,9 @@ class Subscriptions {
   /// Gives up the shard's consumers, in their order of precedence as single active consumers. The
   /// caller must remove them from their queues.
   std::vector<std::shared_ptr<Consumer>> extract(ShardId shard);
+  /// Puts the shard's consumers that have announced claims into its last checkpoint. Their clients
+  /// can then claim them even if the router restarts together with this node.
+  void store_claims(ShardId shard);
   DeferredSubscriptions::Commands extract_deferred(ShardId shard);
   /// Subscribes a consumer without any checks, reply or delivery. Requires an unused `number`.
   Consumer& add(PeerId peer, std::uint64_t number, Queue& queue, const v1::Subscribe& terms);
@@ -194,6 +197,8 @@ class Subscriptions {
   /// Continues the delivery numbers of a new consumer, answers its Reclaim, and ends `former`,
   /// which may be null.
   void reclaim(Consumer& consumer, Consumer* former, const v1::Subscribe& terms);
+  /// Makes absent consumers of the claims that the previous process has stored.
+  void restore_claims();
   /// Starts a new generation, so that a router whose deliveries were given to others cannot reclaim
   /// them after a later failure of this node.
   void renew_generation(ShardId shard);

@@ -781,6 +781,9 @@ void MemoryDataCenter::begin_shutdown(std::function<void()> done) {
   parts_->open().backups.abandon("the node is stopping");
   for (const auto& [id, shard] : parts_->open().shards.all()) {
     if (!shard->unlogged.log_all()) shard->unlogged.abandon();
+    // A replicated shard has moved on with its consumers, or will fail over without them.
+    if (shard->state.serving() && !shard->replica.is_active())
+      parts_->open().subscriptions.store_claims(id);
     shard->settler.flush();
     shard->settler.drops().flush();
   }

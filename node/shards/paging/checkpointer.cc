@@ -182,7 +182,8 @@ void Checkpointer::begin_shutdown(std::function<void()> done) {
         state.keep_transient(shard->transient_id, shard->leader.generation());
     // A queue is removed before its deletion commits, so a shard with pending commands may differ
     // from its checkpoint too.
-    if (!(keeps_transient || shard->leader.has_pending()) || state.applied() > state.checkpointed())
+    if (!(keeps_transient || state.has_claims() || shard->leader.has_pending()) ||
+        state.applied() > state.checkpointed())
       continue;
     forced_.insert(id);
     todo_.push_back(id);

@@ -8,18 +8,18 @@ import socketserver
 import threading
 import time
 
-from cluster import SOURCE, running_cluster
+from cluster import DEFAULT_KIND, SOURCE, running_cluster
 
 PACKAGE = SOURCE / "client" / "python"
 #: Timeouts with which a stalled process causes no redelivery and no failed request.
 PATIENT = {"link_heartbeat": "60s", "login": "60s", "request": "60s", "reconnect_min": "10ms", "reconnect_max": "100ms"}
 
 
-def tcp_cluster(routers=1, limits=None, wall_clock=False, **settings):
+def tcp_cluster(routers=1, limits=None, wall_clock=False, kind=DEFAULT_KIND, **settings):
     """Runs the routers r1, r2, ... and the node n1. `settings` holds further sections of the configuration."""
     # On a loopback address of its own, no other test can take a port while its process is down.
     host = "127." + ".".join(str(random.SystemRandom().randint(1, 254)) for _ in range(3))
-    return running_cluster(nodes=1, routers=routers, host=host, wall_clock=wall_clock, settings={
+    return running_cluster(kind=kind, nodes=1, routers=routers, host=host, wall_clock=wall_clock, settings={
         "shards": 2,
         "limits": {"max_message_bytes": "512KiB", "max_frame_bytes": "1MiB", **(limits or {})},
         "timeouts": {"reconnect_min": "10ms", "reconnect_max": "100ms"},

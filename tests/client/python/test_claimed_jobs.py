@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import segue
 
-from cluster import TIMEOUT, Cluster, eventually, running_cluster
+from cluster import TIMEOUT, Cluster, SingleProcess, eventually, running_cluster
 from python_checks import drain, fails_with, fill
 from python_cluster import PATIENT, Proxy, tcp_cluster
 from serving import KINDS, Worker, is_empty, serving
@@ -38,10 +38,14 @@ def cluster(grace: str) -> Iterator[Cluster]:
 def connection(cluster: Cluster) -> Iterator[segue.Connection]:
     """A connection to r3, which stays up. The queue "jobs" has JOBS, whose keys are their first letters."""
     with segue.connect(cluster.endpoint("r3")) as opened:
-        opened.declare_queue("jobs", arguments={"x-strict-order": True})
-        for body in JOBS:
-            opened.publish_confirmed("jobs", body, properties=segue.Properties(group_id=chr(body[0])))
+        add_jobs(opened)
         yield opened
+
+
+def add_jobs(connection: segue.Connection) -> None:
+    connection.declare_queue("jobs", arguments={"x-strict-order": True})
+    for body in JOBS:
+        connection.publish_confirmed("jobs", body, properties=segue.Properties(group_id=chr(body[0])))
 
 
 @contextlib.contextmanager
@@ -228,3 +232,44 @@ def test_a_job_outlasts_a_failover_and_is_still_extended():
         assert (job.revoked, neglected.revoke_reason) == (False, "timed_out")
         client.ack_confirmed(job)
         assert {consumer.receive(TIMEOUT).body for _ in range(2)} == {b"1", b"later"}
+
+
+@contextlib.contextmanager
+def lone_router(processes: type[Cluster], **timeouts: str) -> Iterator[tuple[Cluster, segue.Connection]]:
+    with tcp_cluster(kind=processes, timeouts=TIMEOUTS | timeouts) as cluster, segue.connect(cluster.endpoint()) as client:
+        add_jobs(client)
+        yield cluster, client
+
+
+@pytest.mark.parametrize("processes", [Cluster, SingleProcess])
+def test_jobs_outlast_an_orderly_restart_of_both_their_router_and_their_node(processes):
+    with (
+        lone_router(processes, shutdown="0s") as (cluster, client),
+        long_jobs(KINDS[0], cluster.endpoint()) as (worker, may_end),
+    ):
+        for _ in range(2):
+            for name in sorted(cluster.processes, reverse=True):
+                assert not cluster.stop(name)
+            eventually(lambda: not worker.connection.router and not client.router)
+            cluster.start_all()
+            eventually(lambda: client.queue_status("jobs") == segue.QueueStatus(3, 3, 0, 1))
+        assert not any(job.revoked for job in worker.started)
+        may_end.set()
+        assert_each_job_ran_once(client, worker.started)
+
+
+def test_the_only_router_waits_for_running_jobs_because_its_stop_may_outlast_a_claim():
+    with (
+        lone_router(SingleProcess) as (cluster, client),
+        long_jobs(KINDS[0], cluster.endpoint()) as (worker, may_end),
+        ThreadPoolExecutor() as pool,
+    ):
+        stopped = pool.submit(cluster.stop)
+        eventually(lambda: not client.router)
+        worker.connection.queue_status("jobs")
+        assert not stopped.done()
+        may_end.set()
+        assert not stopped.result()
+        worker.connection.close()
+        cluster.start()
+        assert client.queue_status("jobs") == segue.QueueStatus(3, 0, 0, 0)

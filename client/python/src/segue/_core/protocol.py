@@ -231,7 +231,9 @@ class Protocol:
 
     def _has_jobs(self, session: Session) -> bool:
         """Returns True if a move must wait for a job. No claim keeps the queues of a session, which a job may need."""
-        return self.consumers.has_jobs(session, self.calls.awaits_reply or bool(self.requests.temporary_queues))
+        is_only_router = session.departure is not None and session.departure[0].is_only_router
+        needs_session = self.calls.awaits_reply or bool(self.requests.temporary_queues)
+        return self.consumers.has_jobs(session, is_only_router or needs_session)
 
     def _emit(self, function: Callable[..., object] | None, *arguments: object) -> None:
         if function:
