@@ -236,26 +236,41 @@ def test_a_job_outlasts_a_failover_and_is_still_extended():
 
 @contextlib.contextmanager
 def lone_router(processes: type[Cluster], **timeouts: str) -> Iterator[tuple[Cluster, segue.Connection]]:
-    with tcp_cluster(kind=processes, timeouts=TIMEOUTS | timeouts) as cluster, segue.connect(cluster.endpoint()) as client:
+    with (
+        tcp_cluster(kind=processes, timeouts=TIMEOUTS | timeouts) as cluster,
+        segue.connect(cluster.endpoint()) as client,
+    ):
         add_jobs(client)
         yield cluster, client
 
 
-@pytest.mark.parametrize("processes", [Cluster, SingleProcess])
-def test_jobs_outlast_an_orderly_restart_of_both_their_router_and_their_node(processes):
-    with (
-        lone_router(processes, shutdown="0s") as (cluster, client),
-        long_jobs(KINDS[0], cluster.endpoint()) as (worker, may_end),
-    ):
+def test_jobs_outlast_orderly_restarts_of_their_node_while_their_router_is_dead():
+    with lone_router(Cluster) as (cluster, client), long_jobs(KINDS[0], cluster.endpoint()) as (worker, may_end):
         for _ in range(2):
-            for name in sorted(cluster.processes, reverse=True):
-                assert not cluster.stop(name)
-            eventually(lambda: not worker.connection.router and not client.router)
-            cluster.start_all()
-            eventually(lambda: client.queue_status("jobs") == segue.QueueStatus(3, 3, 0, 1))
-        assert not any(job.revoked for job in worker.started)
+            cluster.kill("r1")
+            assert not cluster.stop("n1")
+            restart_and_await_claim(cluster, client, worker)
         may_end.set()
         assert_each_job_ran_once(client, worker.started)
+
+
+def test_jobs_outlast_a_restart_of_a_single_process():
+    # The router waits this long for the jobs, and then the node may take as long for its checkpoints.
+    with (
+        lone_router(SingleProcess, shutdown="5s") as (cluster, client),
+        long_jobs(KINDS[0], cluster.endpoint()) as (worker, may_end),
+    ):
+        assert not cluster.stop("r1")
+        restart_and_await_claim(cluster, client, worker)
+        may_end.set()
+        assert_each_job_ran_once(client, worker.started)
+
+
+def restart_and_await_claim(cluster: Cluster, client: segue.Connection, worker: Worker) -> None:
+    eventually(lambda: not worker.connection.router and not client.router)
+    cluster.start_all()
+    eventually(lambda: client.queue_status("jobs") == segue.QueueStatus(3, 3, 0, 1))
+    assert not any(job.revoked for job in worker.started)
 
 
 def test_the_only_router_waits_for_running_jobs_because_its_stop_may_outlast_a_claim():
