@@ -491,8 +491,13 @@ void DeliveryPath::end_session(Session& session) {
     // The application has asked for each of these messages, so all of them count.
     v1::Unsubscribe terms;
     terms.set_interrupted(session.interrupted());
-    for (const auto& [queue, subscription] : gets->subscriptions())
-      unsubscribe(*subscription.route, subscription.id, terms);
+    for (const auto& [queue, subscription] : gets->subscriptions()) {
+      if (subscription.needs_subscribe()) {
+        reclaims_.give_up(subscription);
+      } else {
+        unsubscribe(*subscription.route, subscription.id, terms);
+      }
+    }
     gets_.end_session(session.id());
   }
 }

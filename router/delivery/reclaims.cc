@@ -9,6 +9,14 @@
 
 namespace segue::router {
 
+namespace {
+
+std::size_t records_of(const v1::ConsumerCommand& command) {
+  return 1 + static_cast<std::size_t>(command.subscribe().reclaim().runs_size());
+}
+
+}  // namespace
+
 Status check_claim(const v1::Claim& claim) {
   constexpr std::size_t kMinSecretBytes = 16;
   constexpr std::size_t kMaxSecretBytes = 64;
@@ -79,24 +87,45 @@ void Reclaims::drop_unknown(Subscription& subscription, bool was_claim) {
 }
 
 void Reclaims::give_up(const Subscription& subscription) {
-  // Beyond this many, the grace period ends the wait.
-  constexpr std::size_t kMaxGivenUp = 10'000;
-  const bool may_be_kept = subscription.terms.subscribed_ms() > 0 || subscription.delivered > 0;
-  if (!subscription.terms.has_holder() || !may_be_kept || given_up_.size() == kMaxGivenUp) return;
-  // A cancelled consumer that reclaims nothing replaces the absent one, and then ends.
+  // Beyond this many records, messages are redelivered, and the grace period ends a claim's wait.
+  constexpr std::size_t kMaxGivenUp = 20'000;
+  RangeSet acked = subscription.settled;
+  for (const Subscription::Postponed& postponed : subscription.postponed) {
+    for (const v1::SettledTags& part : postponed.settle.settled()) {
+      if (part.outcome() == v1::OUTCOME_ACK) acked.add({part.tags().first(), part.tags().last()});
+    }
+  }
+  // A cancelled consumer that reclaims only acknowledgements replaces the absent one, and then
+  // ends.
   v1::ConsumerCommand command;
   command.set_consumer(subscription.id.value);
   v1::Subscribe& terms = *command.mutable_subscribe();
   terms.set_queue_id(subscription.queue.value);
   terms.set_receiver(v1::Subscribe::RECEIVER_CANCELLED);
-  terms.mutable_holder()->set_id(subscription.terms.holder().id());
-  terms.mutable_holder()->set_attempt(subscription.terms.holder().attempt());
-  given_up_.push_back({subscription.route, std::move(command)});
+  terms.set_delivered(subscription.delivered);
+  auto& runs = *(*terms.mutable_reclaim() = subscription.held.report(acked)).mutable_runs();
+  const auto is_open = [](const v1::HeldRun& run) {
+    return run.state() != v1::HeldRun::STATE_ACKED;
+  };
+  runs.erase(std::remove_if(runs.begin(), runs.end(), is_open), runs.end());
+  const bool awaits_claim = subscription.terms.has_holder() &&
+                            (subscription.terms.subscribed_ms() > 0 || subscription.delivered > 0);
+  if ((runs.empty() && !awaits_claim) || given_up_records_ + records_of(command) > kMaxGivenUp)
+    return;
+  if (runs.empty()) terms.clear_reclaim();
+  if (subscription.terms.has_holder()) {
+    terms.mutable_holder()->set_id(subscription.terms.holder().id());
+    terms.mutable_holder()->set_attempt(subscription.terms.holder().attempt());
+  }
+  given_up_records_ += records_of(command);
+  // The copy frees the memory of the erased runs.
+  given_up_.push_back({subscription.route, command});
 }
 
 void Reclaims::send_given_up(const Node& node) {
   std::erase_if(given_up_, [&](const GivenUp& one) {
     if (one.route->node != &node || !one.route->usable()) return false;
+    given_up_records_ -= records_of(one.command);
     routes_.send(*one.route, one.command);
     return true;
   });

@@ -30,7 +30,7 @@ class Reclaims {
   void on_reclaimed(Subscription& subscription, const v1::Reclaimed& answer);
 
   /// Notes that a consumer has ended while its node was unreachable, and that no claim will follow.
-  /// The node would otherwise keep its deliveries for the whole grace period.
+  /// Its last acknowledgements then still count, and the node ends its grace period.
   void give_up(const Subscription& subscription);
   /// Tells the node of those consumers. Call when resubscribing.
   void send_given_up(const Node& node);
@@ -52,6 +52,7 @@ class Reclaims {
   ShardRoutes& routes_;
   const LoopTime& time_;
   std::vector<GivenUp> given_up_;
+  std::size_t given_up_records_ = 0;  // the commands and their runs
 };
 
 }  // namespace segue::router

@@ -216,6 +216,12 @@ v1::Diagnosis find_cause(const v1::QueueDescription& queue, const v1::ConsumerDe
         fmt::format("Deliveries are paused, with {}.", counted(queue.ready(), "waiting message")));
   }
   if (queue.has_repeated_timeout()) return diagnose_timeout_loop(queue);
+  // A delivery has no session while its consumer is absent.
+  if (queue.has_oldest_delivery() && queue.oldest_delivery().session() == 0) {
+    return cause(v1::Diagnosis::CAUSE_NO_CONSUMER,
+                 "A consumer has lost its router. Its unacknowledged messages, their keys and its "
+                 "role wait for its return, for at most timeouts.claim_grace.");
+  }
   // After a consumer's crash, its messages are redelivered once and then acknowledged or held.
   if (queue.consumers() > 0 &&
       traffic.redeliver_rate() > 2 * (traffic.ack_rate() + traffic.reject_rate()) &&

@@ -116,13 +116,13 @@ v1::QueueReservation AwaitedRouters::describe(QueueId queue, const std::string& 
   return described;
 }
 
-bool AwaitedRouters::awaits(ShardId shard, QueueId queue,
-                            const std::function<bool(const Reservation&)>& counts) const {
+bool AwaitedRouters::has_reservation(QueueId queue,
+                                     const std::function<bool(const Reservation&)>& counts) const {
   for (auto at = reservations_.lower_bound({queue, ""});
        at != reservations_.end() && at->first.first == queue; ++at) {
     if (counts(at->second)) return true;
   }
-  return shards_.contains(shard);
+  return false;
 }
 
 }  // namespace segue::node

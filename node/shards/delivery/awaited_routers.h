@@ -63,20 +63,25 @@ class AwaitedRouters {
 
   /// Returns true if a consumer that had a role on the queue may return.
   bool awaits_role(ShardId shard, QueueId queue) const {
-    return awaits(shard, queue, [](const Reservation& one) { return one.has_role; });
+    return awaits_all(shard) ||
+           has_reservation(queue, [](const Reservation& one) { return one.has_role; });
   }
   /// Returns true if a new consumer must wait, because it could take or refuse a returning one's
   /// role.
   bool defers_consumer(ShardId shard, QueueId queue, bool is_exclusive) const {
-    return awaits(shard, queue, [is_exclusive](const Reservation& one) {
-      return is_exclusive || (one.has_role && !one.admits_standbys);
-    });
+    return awaits_all(shard) || has_reservation(queue, [is_exclusive](const Reservation& one) {
+             return is_exclusive || (one.has_role && !one.admits_standbys);
+           });
   }
   /// Returns true while the wait from await_all() lasts.
   bool awaits_all(ShardId shard) const { return shards_.contains(shard); }
   /// Returns true if the queue waits for the router or the claim with this id.
   bool is_reserved(QueueId queue, const std::string& id) const {
     return reservations_.contains({queue, id});
+  }
+  /// Returns true if a client may still claim a consumer of the queue.
+  bool awaits_claim(QueueId queue) const {
+    return has_reservation(queue, [](const Reservation& one) { return one.is_claim; });
   }
   /// Returns the reservation with its remaining time. Requires is_reserved().
   v1::QueueReservation describe(QueueId queue, const std::string& id) const;
@@ -96,8 +101,7 @@ class AwaitedRouters {
     bool is_claim = false;
   };
 
-  bool awaits(ShardId shard, QueueId queue,
-              const std::function<bool(const Reservation&)>& counts) const;
+  bool has_reservation(QueueId queue, const std::function<bool(const Reservation&)>& counts) const;
   /// Returns true if a router that is not connected may be about to connect.
   bool expects_connection() const;
   /// Gives the router another kReservation for everything that waits for it.

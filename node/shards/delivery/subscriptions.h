@@ -60,7 +60,10 @@ class Subscriptions {
         clock_(clock),
         log_(log),
         awaited_(routers, clock),
-        recovery_(queues, shards, clock) {}
+        recovery_(queues, shards, clock) {
+    auto_delete.set_claim_check(
+        [this](const Queue& queue) { return awaited_.awaits_claim(queue.messages.id()); });
+  }
 
   /// Postpones a new subscription while it could displace a consumer that awaited() expects back.
   void on_command(PeerId peer, const v1::ConsumerCommand& command);

@@ -114,7 +114,7 @@ void OldestDelivery::send_with_status(PeerId peer, const Queue& queue,
     const Unacked::Run& held = holder->unacked().by_number().begin()->second;
     v1::OldestDelivery& oldest = *description.mutable_oldest_delivery();
     oldest.set_age_ms(std::uint64_t{held.age_seconds(subscriptions_.now())} * 1000);
-    oldest.set_session(holder->session());
+    oldest.set_session(holder->is_absent() ? 0 : holder->session());
     oldest.set_is_from_get(holder->for_gets());
     wanted.push_back({lane, held.first, key_and_id_into(oldest)});
   }

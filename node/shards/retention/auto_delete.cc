@@ -20,6 +20,10 @@ void AutoDelete::consumer_gone(Queue& queue, bool interrupted) {
   }
   const bool consumer_may_return = absence_.stopped() && grace_.contains(queue.messages.id());
   if (queue.has_consumers() || consumer_may_return) return;
+  if (awaits_claim(queue)) {
+    grace_.try_emplace(queue.messages.id(), absence_.now());
+    return;
+  }
   request_deletion(queue, "its last consumer left");
 }
 
@@ -37,7 +41,9 @@ void AutoDelete::request_deletion(Queue& queue, const char* reason) {
 void AutoDelete::on_tick() {
   std::vector<QueueId> expired;
   for (const auto& [queue_id, until] : grace_) {
-    if (absence_.now() >= until) expired.push_back(queue_id);
+    if (absence_.now() < until) continue;
+    const Queue* const queue = queues_.find_queue(queue_id);
+    if (queue == nullptr || !awaits_claim(*queue)) expired.push_back(queue_id);
     if (std::ssize(expired) == kMaxDeletionsAtOnce) break;
   }
   for (const QueueId queue_id : expired) {

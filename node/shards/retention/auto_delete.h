@@ -29,6 +29,10 @@ class AutoDelete {
         log_(log),
         request_(std::move(request)) {}
 
+  /// Sets the test for whether a client may still claim a consumer of the queue.
+  void set_claim_check(std::function<bool(const Queue&)> check) { claim_check_ = std::move(check); }
+  /// Returns true if the queue must not be deleted automatically yet, because of such a claim.
+  bool awaits_claim(const Queue& queue) const { return claim_check_ && claim_check_(queue); }
   /// Call after any consumer has left an auto-delete queue.
   void consumer_gone(Queue& queue, bool interrupted);
   /// Asks the catalog to delete the queue. The queue refuses new consumers from now on. Also works
@@ -46,6 +50,7 @@ class AutoDelete {
   // time of `absence_` unless it has a consumer again.
   std::map<QueueId, TimePoint> grace_;
   std::map<QueueId, TimePoint> retry_at_;  // when to ask the catalog again to delete each queue
+  std::function<bool(const Queue&)> claim_check_;
 };
 
 }  // namespace segue::node

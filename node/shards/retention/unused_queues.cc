@@ -60,7 +60,11 @@ void UnusedQueues::end_iteration() {
     Queue* queue = queues_.find_queue(id);
     // The timer of a queue with consumers restarts when the last one leaves.
     if (queue == nullptr || queue->deleting || queue->has_consumers()) continue;
-    auto_delete_.request_deletion(*queue, "unused for longer than x-expires");
+    if (auto_delete_.awaits_claim(*queue)) {
+      touch(*queue);
+    } else {
+      auto_delete_.request_deletion(*queue, "unused for longer than x-expires");
+    }
   }
 }
 

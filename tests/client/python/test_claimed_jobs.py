@@ -128,6 +128,16 @@ def test_jobs_that_end_during_an_outage_are_acknowledged_after_it(kind, loss, cl
         assert_each_job_ran_once(connection, worker.started)
 
 
+def test_closing_warns_if_it_cannot_wait_for_the_settlements(cluster, connection, caplog):
+    with segue.connect(cluster.endpoint()) as client:
+        job = client.consume("jobs").receive(TIMEOUT)
+        lose_router(cluster, client, "kill")
+        job.ack()
+        with contextlib.suppress(segue.Error):
+            client.close(1)
+    assert "will be redelivered" in caplog.text
+
+
 def test_closing_during_an_outage_waits_until_the_settlements_are_sent(cluster, connection):
     with segue.connect(cluster.endpoint()) as client, ThreadPoolExecutor() as pool:
         consumer = client.consume("jobs")

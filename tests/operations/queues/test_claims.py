@@ -168,6 +168,24 @@ def test_a_claim_keeps_acknowledges_and_releases(broker: Cluster, make_claimant:
     wait_until_empty(broker, queue)
 
 
+@pytest.mark.parametrize("rule", ["expires", "auto-delete"])
+def test_a_queue_that_awaits_a_claim_is_not_deleted(broker: Cluster, make_claimant: MakeClaimant, rule: str) -> None:
+    queue, channel = os.urandom(8).hex(), open_channel(broker)
+    channel.declare(queue, durable=True, auto_delete=rule == "auto-delete")
+    send(broker, queue, b"a1")
+    claimant = make_claimant(broker, queue)
+    jobs, rival, unused = claimant.start(), rival_for(broker, queue), declare(broker)
+    kill_router(broker)
+    heal(broker)  # no queue is deleted while a router is missing
+    rival.connection.close()
+    eventually(lambda: status(broker, queue)["consumers"] == 0)
+    assert "has lost its router" in broker.get(f"queues/%2F/{queue}/diagnosis")["text"]
+    for name, expires in [(queue, 200), (unused, 1000)][rule != "expires":]:
+        broker.api("PUT", f"policies/%2F/{name}", {"pattern": name, "definition": {"expires": expires}})
+    eventually(lambda: unused not in [one["name"] for one in broker.get("queues")])
+    assert_finishes(claimant.claim(jobs), 1)
+
+
 def test_a_ticket_stays_valid_for_later_claims(broker: Cluster, make_claimant: MakeClaimant) -> None:
     queue = declare(broker)
     claimant = make_claimant(broker, queue)

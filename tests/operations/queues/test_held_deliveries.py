@@ -273,6 +273,19 @@ def a_job_keeps_its_key(cluster: Cluster, is_cancelled: bool) -> Scenario:
     wait_until_empty(cluster, queue)
 
 
+def the_ack_of_a_worker_that_leaves_counts(cluster: Cluster) -> Scenario:
+    queue = declare(cluster, [b"done", b"unfinished"])
+    holder = holder_of(cluster, queue)
+    take(holder, 2, ack=False)
+    rival = rival_for(cluster, queue)
+    yield Stage.NOTICED
+    holder.ack(1)
+    holder.connection.close()
+    yield Stage.OVER
+    assert bodies(take(rival, 1)) == [b"unfinished"]
+    wait_until_empty(cluster, queue)
+
+
 def a_native_job_is_extended_and_not_revoked(cluster: Cluster) -> Scenario:
     queue = declare(cluster, consumer_timeout=600_000)
     with contextlib.closing(Worker(cluster, queue, "r2")) as worker:
@@ -300,6 +313,7 @@ SCENARIOS: dict[str, Callable[[Cluster], Scenario]] = {
     "no confirm": a_long_job_without_a_confirm_stays,
     "strict order": partial(a_job_keeps_its_key, is_cancelled=False),
     "cancelled job": partial(a_job_keeps_its_key, is_cancelled=True),
+    "worker leaves": the_ack_of_a_worker_that_leaves_counts,
     "extend": a_native_job_is_extended_and_not_revoked,
 }
 

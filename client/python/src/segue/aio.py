@@ -139,6 +139,8 @@ class Connection:
         while subscriptions := await driver.evaluate(consumers.cancel_all, deadline - time.monotonic()):
             for subscription in subscriptions:
                 if not await driver.wait(subscription.changed, lambda: subscription.ended, deadline - time.monotonic()):
+                    if subscription.claim and subscription.claim.has_settlements:
+                        log.warning("closing without a router; messages settled meanwhile will be redelivered")
                     return
         if flush := await driver.evaluate(consumers.flush, deadline - time.monotonic()):
             await self._answer(flush, deadline - time.monotonic())
