@@ -174,15 +174,23 @@ def test_a_queue_that_awaits_a_claim_is_not_deleted(broker: Cluster, make_claima
     channel.declare(queue, durable=True, auto_delete=rule == "auto-delete")
     send(broker, queue, b"a1")
     claimant = make_claimant(broker, queue)
-    jobs, rival, unused = claimant.start(), rival_for(broker, queue), declare(broker)
+    jobs, rival = claimant.start(), rival_for(broker, queue)
+
+    def expire(name: str, after_ms: int) -> None:
+        broker.api("PUT", f"policies/%2F/{name}", {"pattern": name, "definition": {"expires": after_ms}})
+
+    def await_deletions() -> None:
+        expire(unused := declare(broker), 600)
+        eventually(lambda: unused not in [one["name"] for one in broker.get("queues")])
+
     kill_router(broker)
-    heal(broker)  # no queue is deleted while a router is missing
+    heal(broker)
+    await_deletions()  # no queue is deleted while a router is missing
     rival.connection.close()
-    eventually(lambda: status(broker, queue)["consumers"] == 0)
+    if rule == "expires":
+        expire(queue, 100)
+    await_deletions()
     assert "has lost its router" in broker.get(f"queues/%2F/{queue}/diagnosis")["text"]
-    for name, expires in [(queue, 200), (unused, 1000)][rule != "expires":]:
-        broker.api("PUT", f"policies/%2F/{name}", {"pattern": name, "definition": {"expires": expires}})
-    eventually(lambda: unused not in [one["name"] for one in broker.get("queues")])
     assert_finishes(claimant.claim(jobs), 1)
 
 
