@@ -101,18 +101,18 @@ class SurvivingJobs : public testing::Test {
   void expect_each_job_to_run_once() {
     may_end_ = true;
     EXPECT_TRUE(reaches(0, 0, 1)) << cluster_.logs();
-    EXPECT_EQ(sorted(started_), kAll);
-    EXPECT_EQ(sorted(completed_), kAll);
+    EXPECT_EQ(sorted(started_), all_);
+    EXPECT_EQ(sorted(completed_), all_);
   }
   void expect_the_abandoned_jobs_to_run_again() {
     ASSERT_TRUE(eventually([&] { return sorted(started_).size() == 4; })) << cluster_.logs();
     may_end_ = true;
     EXPECT_TRUE(reaches(0, 0, 1));
     EXPECT_EQ(sorted(abandoned_), (Bodies{"a0", "b0"}));
-    EXPECT_EQ(sorted(completed_), kAll);
+    EXPECT_EQ(sorted(completed_), all_);
   }
 
-  static inline const Bodies kAll{"a0", "a1", "b0", "b1"};
+  const Bodies all_{"a0", "a1", "b0", "b1"};
   TestCluster cluster_;
   std::optional<Connection> observer_;
   std::optional<Connection> worker_;
@@ -159,7 +159,7 @@ TEST_P(RouterLoss, APlainConsumerKeepsWhatItHasTaken) {
     job.ack();
   }
   EXPECT_TRUE(reaches(0, 0, 1));
-  EXPECT_EQ(sorted(completed_), kAll);
+  EXPECT_EQ(sorted(completed_), all_);
 }
 
 TEST_P(RouterLoss, JobsThatEndDuringAnOutageAreAcknowledgedAfterIt) {

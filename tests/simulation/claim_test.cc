@@ -45,7 +45,7 @@ void expect_jobs_to_run_once(const Layout& layout, const LongJobs::Settings& set
     EXPECT_EQ(count_runs(jobs, JobRun::State::kRunning), running);
     jobs.finish();
     EXPECT_TRUE(s.within(
-        10s, [&] { return count_runs(jobs, JobRun::State::kProven) == 2 * LongJobs::kKeys; }));
+        10s, [&] { return count_runs(jobs, JobRun::State::kProven) == 2UZ * LongJobs::kKeys; }));
     EXPECT_EQ(jobs.runs().size(), 2 * LongJobs::kKeys);
     if (!settings.single_active) return;
     for (const JobRun& run : jobs.runs()) EXPECT_EQ(run.worker, jobs.runs().front().worker);
