@@ -14,8 +14,9 @@ namespace {
 /// needs to commit it. A very busy subscription remembers at least this many runs instead.
 constexpr Duration kTrimInterval = std::chrono::milliseconds(500);
 constexpr std::size_t kRunsPerTrim = 4096;
-/// Without deliveries, the node may have failed unnoticed, so the records must stay much longer.
-constexpr Duration kIdleTrimInterval = std::chrono::seconds(30);
+/// Without deliveries, the node may have failed unnoticed, so the records must outlast the time in
+/// which a silent link ends.
+constexpr Duration kIdleTrimInterval = std::chrono::seconds(5);
 
 }  // namespace
 

@@ -77,10 +77,10 @@ TEST_F(HeldDeliveriesTest, AcknowledgementsStayWhileCommitsStall) {
 TEST_F(HeldDeliveriesTest, AnIdleSubscriptionFreesItsAcknowledgementsLate) {
   add_keyed(100);
   settled.add({1, 100});
-  EXPECT_FALSE(held.trim_idle(settled, now + std::chrono::seconds(29)));
-  EXPECT_TRUE(held.trim_idle(settled, now + std::chrono::seconds(30)));
+  EXPECT_FALSE(held.trim_idle(settled, now + std::chrono::seconds(4)));
+  EXPECT_TRUE(held.trim_idle(settled, now + std::chrono::seconds(5)));
   EXPECT_EQ(held.numbers().count(), 100u);
-  EXPECT_TRUE(held.trim_idle(settled, now + std::chrono::seconds(60)));
+  EXPECT_TRUE(held.trim_idle(settled, now + std::chrono::seconds(10)));
   EXPECT_EQ(held.bytes(), 0u);
 }
 
