@@ -174,16 +174,17 @@ class Garbage : public ::testing::Test {
     Connection connection = connect();
     publish_all(connection);
     for (int i = 0; i < requeue_rounds; ++i) ASSERT_NO_FATAL_FAILURE(requeue_all());
-    Consumer consumer = ack_some(connection, acked);
+    Connection holder = connect();
+    Consumer consumer = ack_some(holder, acked);
     std::uint64_t left = 0;
     for (int i = 0; i < kFilled; ++i) left += acked(i) ? 0 : 1;
     wait_for_bound(left);
     expect_low_write_amplification();
     cluster_.kill("n1");
+    EXPECT_TRUE(holder.close());  // it would otherwise keep its deliveries through the restart
     cluster_.start("n1");
     wait_for_bound(left);
     expect_low_write_amplification();
-    consumer.close();
     expect_left(connection, acked);
   }
 
