@@ -288,6 +288,7 @@ TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
   ASSERT_TRUE(found) << found.error().to_string();
   ASSERT_TRUE(found->has_value());
   EXPECT_EQ(std::string((*found)->body()), "kept");
+  (*found)->release();
 
   // Even without catalog.db, n2 remembers which catalog its messages belong to.
   ASSERT_EQ(cluster.process("n2").terminate(), 0) << cluster.logs();

@@ -62,6 +62,11 @@ class SlowLinks : public testing::Test {
   /// acked.
   void expect_kept(client::Connection& connection, client::Consumer& consumer,
                    const client::Delivery& held, Redelivery redelivery) {
+    // Wait for a working link. An ack on a dying one fails, but the router then repeats it.
+    ASSERT_TRUE(eventually([&] {
+      const auto status = connection.admin().queue_status("q");
+      return status && status->available && status->ready + status->unacked == 1;
+    })) << cluster_.logs();
     if (const auto acked = held.ack_confirmed().get(); !acked) {
       ASSERT_EQ(redelivery, Redelivery::kPossible) << acked.error().to_string() << cluster_.logs();
       const auto again = consumer.next(kLong);
