@@ -69,7 +69,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   void restore(const v1::MovedConsumer& moved);
   void resume() { suspended_ = false; }
   bool is_suspended() const { return suspended_; }
-  /// Continues the delivery numbers of a subscription that a failure has ended.
+  /// Makes the next delivery number `delivered` + 1, so that numbers from before a failure are not
+  /// reused. Does nothing once this consumer has had a delivery.
   void continue_after(std::uint64_t delivered);
 
   /// The peer of the consumers that wait for their router or client to return.

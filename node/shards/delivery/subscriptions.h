@@ -276,7 +276,7 @@ class Subscriptions {
   DisplacementOrder displacements_;
   std::set<QueueId> undecided_;  // queues whose active consumer waits for `awaited_`
   std::set<QueueId> exclusively_consumed_;
-  /// The consumers that have a Holder, by queue and its id.
+  /// The consumers that a returning router or client can take over, by queue and Holder.id.
   std::map<std::pair<QueueId, std::string>, std::weak_ptr<Consumer>> holders_;
   std::uint64_t last_absent_number_ = 0;
 };

@@ -29,7 +29,7 @@ class AutoDelete {
         log_(log),
         request_(std::move(request)) {}
 
-  /// Sets the test for whether a client may still claim a consumer of the queue.
+  /// Sets the callback that awaits_claim() asks whether a client may still claim its jobs.
   void set_claim_check(std::function<bool(const Queue&)> check) { claim_check_ = std::move(check); }
   /// Returns true if the queue must not be deleted automatically yet, because of such a claim.
   bool awaits_claim(const Queue& queue) const { return claim_check_ && claim_check_(queue); }
