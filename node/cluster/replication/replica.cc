@@ -28,6 +28,9 @@ ReplicaLog* Replica::usable_log() const {
 void Replica::become(Role next) {
   SEGUE_CHECK(next == Role::kClosed ||
               (role_ != Role::kClosed && (role_ == Role::kFollower) != (next == Role::kFollower)));
+  // A leader receives no appends, which would have released its promise to its predecessor. If that
+  // node is no longer a replica, the promise would keep this one from acknowledging its successor.
+  if (leader_) follower_->release_promises(leader_->epoch(), context_.self());
   role_ = next;
   election_.reset();
   leader_.reset();

@@ -42,6 +42,11 @@ bool ReplicaFollower::may_support(const v1::ReplicaSet& record) const {
          });
 }
 
+void ReplicaFollower::release_promises(std::uint64_t epoch, const std::string& leader) {
+  if (log_.position(log_.committed()).epoch != epoch) return;
+  std::erase_if(promises_, [&](const auto& promise) { return promise.first != leader; });
+}
+
 void ReplicaFollower::check_complete(const v1::ReplicaSet& record) {
   if (complete_ || caught_up_epoch_ != record.epoch()) return;
   complete_ = context_.records.can_swap(shard_of(record));
@@ -99,11 +104,7 @@ v1::AppendReply::Result ReplicaFollower::accept(const std::string& leader, const
   }
   SEGUE_CHECK(matched_ <= log_.last().index);
   log_.commit(std::min(append.committed(), matched_));
-  // Once an epoch has committed, all earlier leaders have stopped serving. Forget the promises to
-  // them, so that they do not delay the next failover.
-  if (log_.position(log_.applied()).epoch == append.epoch()) {
-    std::erase_if(promises_, [&](const auto& promise) { return promise.first != leader; });
-  }
+  release_promises(append.epoch(), leader);
   log_.trim(append.keep_after(), false);
   if (matched_ >= std::max(append.committed(), log_.base().index) &&
       log_.position(matched_).epoch == append.epoch()) {

@@ -37,6 +37,9 @@ class ReplicaFollower {
   /// Returns false while an earlier leader's lease may still rely on this node's promise.
   /// Acknowledging the leader of `record` during that time could let both leaders serve.
   bool may_support(const v1::ReplicaSet& record) const;
+  /// Forgets the promises to all nodes except `leader` if its `epoch` has committed, because all
+  /// earlier leaders have then stopped serving. Such a promise would delay the next leader.
+  void release_promises(std::uint64_t epoch, const std::string& leader);
 
   /// Returns true if the log has had every committed entry at some point since the node started.
   /// Until then, the data may come from an old disk image, so this node cannot elect itself alone.
