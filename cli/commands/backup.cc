@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
@@ -46,7 +47,9 @@ constexpr const char* kBackupHelp =
     "unacknowledged durable message confirmed before it started, also one that is moving to "
     "another queue, plus a gap-free prefix of each queue's later messages. A backup of all nodes "
     "waits for shard moves to finish, and fails if a shard moves before all nodes have taken their "
-    "snapshots.\n\n"
+    "snapshots. An automatic move is cancelled instead, and a cluster that makes such moves "
+    "repeats "
+    "failed snapshots.\n\n"
     "After a failure or Ctrl-C, the incomplete backups are deleted and completed backups of other "
     "nodes are kept. A node that is killed leaves files without a manifest; delete them. If this "
     "command is killed before the snapshots, the nodes abandon the backup within 5 s. Afterwards, "
@@ -82,6 +85,9 @@ constexpr const char* kRestoreHelp =
     "  segue restore /backup/monday --queue orders\n";
 
 constexpr int kBackupPollMs = 100;
+constexpr int kBackupAttempts = 5;
+// Limits the wait for the cleanup after an automatic move, which cannot end while etcd is down.
+constexpr std::chrono::seconds kRevertWait{30};
 
 v1::Request backup_request(v1::NodeBackup::Action action, const std::string& node) {
   v1::Request request;
@@ -119,11 +125,15 @@ class BackupSteps {
     return code;
   }
 
+  /// Returns true if run() has failed only because its snapshots were disturbed, and left no files.
+  bool may_repeat() const { return may_repeat_; }
+
  private:
   using Replies = std::vector<std::pair<BackupPart*, std::future<client::Result<v1::Reply>>>>;
 
   int run_together(const v1::ClusterStatusOk& layout) {
     int code = step(v1::NodeBackup::ACTION_PREPARE, parts_);
+    is_prepared_ = code == kExitOk;
     if (code == kExitOk) code = step(v1::NodeBackup::ACTION_HOLD, parts_);
     // The catalog leader comes last, because its catalog must know the queues of all other nodes.
     if (code == kExitOk)
@@ -174,12 +184,13 @@ class BackupSteps {
     if (reply && reply->node_backup_ok().id() == id_ && !part.state.has_failure()) return kExitOk;
     console_.end_progress();
     const std::string what = "back up node " + part.node;
+    const client::Error failure = reply ? client::from_wire(part.state.failure()) : reply.error();
+    may_repeat_ = is_prepared_ && failure.code == client::ErrorCode::kPreconditionFailed;
     if (!reply) return report(console_, what, reply.error());
     if (reply->node_backup_ok().id() != id_) {
       console_.note(fmt::format("segue: cannot {}: the node restarted", what));
       return kExitRefused;
     }
-    const client::Error failure = client::from_wire(part.state.failure());
     if (failure.code != client::ErrorCode::kConnectionForced)
       return report(console_, what, failure);
     console_.note(
@@ -194,6 +205,7 @@ class BackupSteps {
     std::string problem = current ? layout_change(before, *current) : current.error().to_string();
     if (problem.empty() && layout_is_changing(*current)) problem = "a shard has begun to move";
     if (problem.empty()) return kExitOk;
+    may_repeat_ = current.is_ok();
     console_.end_progress();
     console_.note(fmt::format("segue: cannot back up the cluster consistently: {}; try again",
                               printable(problem)));
@@ -217,6 +229,7 @@ class BackupSteps {
     for (const BackupPart& part : parts_) {
       if (part.is_running() || part.is_done()) remaining.push_back(&part);
     }
+    may_repeat_ &= remaining.empty() && !console_.stop_requested();
     if (remaining.empty() && console_.stop_requested())
       console_.note("segue: interrupted; no files were left");
     for (const BackupPart* part : remaining) {
@@ -239,6 +252,8 @@ class BackupSteps {
   client::Admin& admin_;
   const std::span<BackupPart> parts_;
   const std::uint64_t id_;
+  bool is_prepared_ = false;
+  bool may_repeat_ = false;
 };
 
 class BackupCommand final : public SessionCommand {
@@ -279,11 +294,25 @@ class BackupCommand final : public SessionCommand {
   }
 
   int run_with(Console& console, client::Connection& connection) override {
+    for (int attempt = 1;; ++attempt) {
+      const Outcome outcome = run_once(console, connection);
+      if (!outcome.may_repeat || attempt == kBackupAttempts) return outcome.code;
+      console.note("segue: starting the backup again");
+    }
+  }
+
+ private:
+  struct Outcome {
+    int code = kExitOk;
+    bool may_repeat = false;
+  };
+
+  Outcome run_once(Console& console, client::Connection& connection) const {
     const bool whole_cluster = online_ && node_.empty();
     const auto cluster =
         whole_cluster ? wait_for_moves(console, connection) : cluster_status(connection.admin());
-    if (!cluster) return report(console, "get the cluster status", cluster.error());
-    if (console.stop_requested()) return kExitInterrupted;
+    if (!cluster) return {report(console, "get the cluster status", cluster.error())};
+    if (console.stop_requested()) return {kExitInterrupted};
     std::vector<std::string> nodes;
     for (const auto& node : cluster->nodes()) {
       if (whole_cluster && !node.connected()) {
@@ -291,27 +320,35 @@ class BackupCommand final : public SessionCommand {
             fmt::format("segue: cannot back up the cluster: node {} is down; start it, or back up "
                         "the other nodes with --node",
                         printable(node.id())));
-        return kExitRefused;
+        return {kExitRefused};
       }
       if (node.id() != cluster->catalog_leader()) nodes.push_back(node.id());
     }
     nodes.push_back(cluster->catalog_leader());
     if (!node_.empty()) nodes = {node_};
-    if (status_ || cancel_) return query_nodes(console, connection, nodes);
+    if (status_ || cancel_) return {query_nodes(console, connection, nodes)};
     std::error_code error;
     const auto absolute_path = std::filesystem::absolute(first_, error);
     if (error) {
       console.note(fmt::format("segue: cannot resolve '{}': {}; use an absolute path",
                                printable(first_), error.message()));
-      return kExitUsage;
+      return {kExitUsage};
     }
     std::string target = absolute_path.lexically_normal().string();
     while (target.size() > 1 && target.back() == '/') target.pop_back();
+    // No move fails the backup of one node, but a shard could slip between it and the next node's.
+    if (!whole_cluster) interrupt_balancing(connection, *cluster);
     std::vector<BackupPart> parts;
     for (const std::string& node : nodes)
       parts.push_back({node, node_.empty() ? fmt::format("{}/{}", target, node) : target});
-    const int code = BackupSteps(console, connection.admin(), parts, id_).run(*cluster);
-    if (code != kExitOk) return code;
+    BackupSteps steps(console, connection.admin(), parts, id_);
+    const int code = steps.run(*cluster);
+    if (code == kExitOk) print_parts(console, parts);
+    // An automatic move can still start just before the nodes report this backup.
+    return {code, steps.may_repeat() && cluster->balances_automatically()};
+  }
+
+  void print_parts(Console& console, const std::vector<BackupPart>& parts) const {
     JsonWriter json;
     json.begin_array();
     for (const auto& [node, directory, result] : parts) {
@@ -326,10 +363,8 @@ class BackupCommand final : public SessionCommand {
       }
     }
     console.write(json_ ? json.end_array().take() + "\n" : fmt::format("backup id {:016x}\n", id_));
-    return kExitOk;
   }
 
- private:
   Status check_query() const {
     if (status_ && cancel_) {
       return usage_error("--status and --cancel are mutually exclusive");
@@ -342,18 +377,37 @@ class BackupCommand final : public SessionCommand {
   }
 
   /// Returns the cluster's status once nothing is moving. Returns earlier after an interrupt, or if
-  /// a node is down, because its moves cannot finish.
+  /// a node is down, because its moves cannot finish. Cancels an automatic move, and delays the
+  /// next one until the nodes report the backup.
   static client::Result<v1::ClusterStatusOk> wait_for_moves(Console& console,
                                                             client::Connection& connection) {
+    const auto deadline = std::chrono::steady_clock::now() + kRevertWait;
     for (bool first = true;; first = false) {
       auto cluster = cluster_status(connection.admin());
-      if (!cluster || !layout_is_changing(*cluster) || console.stop_requested() ||
+      if (cluster && (first || can_cancel_automatic_move(*cluster)) &&
+          interrupt_balancing(connection, *cluster))
+        cluster = cluster_status(connection.admin());
+      if (!cluster || console.stop_requested() ||
           !std::ranges::all_of(cluster->nodes(), &v1::NodeDescription::connected)) {
         return cluster;
       }
+      const bool awaits_cleanup = cluster->catalog_available() &&
+                                  automatic_move_is_reverting(*cluster) &&
+                                  std::chrono::steady_clock::now() < deadline;
+      if (!layout_is_changing(*cluster) && !awaits_cleanup) return cluster;
       if (first) console.note("segue: waiting for shard moves to finish; see `segue shard list`");
       console.wait_readable(-1, kBackupPollMs);
     }
+  }
+
+  /// Returns true if it has interrupted the balancing. A failure is no error, because a backup
+  /// needs no catalog leader, and no move starts without one.
+  static bool interrupt_balancing(client::Connection& connection,
+                                  const v1::ClusterStatusOk& cluster) {
+    v1::ClusterChange change;
+    change.set_interrupts_balancing(true);
+    return cluster.balances_automatically() && cluster.catalog_available() &&
+           change_cluster(connection.admin(), change).is_ok();
   }
 
   /// Runs --status or --cancel on each node, continuing past unreachable nodes.
