@@ -60,6 +60,7 @@ class NodeTable {
   /// Returns true if a connected node has a link to `router`.
   bool any_reaches_router(const std::string& router) const;
   std::map<std::string, std::unique_ptr<Node>, std::less<>>& all() { return nodes_; }
+  const std::map<std::string, std::unique_ptr<Node>, std::less<>>& all() const { return nodes_; }
   /// Sends the frames that are due for every connected node.
   void flush(const CatalogState& catalog, TimePoint now);
   /// Returns the time by which flush() must run to send delayed acks, or max() if there are none.
