@@ -212,12 +212,14 @@ void ReplicaLayout::update(std::uint32_t shard_count, const NodeZones& members,
 }
 
 std::vector<std::string> ReplicaLayout::choose(ShardId shard, const NodeZones& candidates,
-                                               const std::string& home, std::uint32_t count) const {
+                                               const std::string& home, std::uint32_t count,
+                                               std::span<const std::string> kept) const {
   // The layout's own home comes after its followers, so that a move takes the replica away from the
   // node that the shard leaves.
-  enum class Preference { kHome, kFollower, kFormerHome, kOther };
+  enum class Preference { kHome, kKept, kFollower, kFormerHome, kOther };
   const auto preference = [&](const std::string& node) {
     if (node == home) return Preference::kHome;
+    if (std::ranges::contains(kept, node)) return Preference::kKept;
     if (shard.value >= replicas_.size()) return Preference::kOther;
     const std::vector<std::string>& planned = replicas_[shard.value];
     if (node == planned.front()) return Preference::kFormerHome;

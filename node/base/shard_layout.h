@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <map>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -38,9 +39,11 @@ class ReplicaLayout {
   void update(std::uint32_t shard_count, const NodeZones& members, std::uint32_t factor);
 
   /// Returns up to `count` of the `candidates`, in as many zones as possible. Prefers `home`, then
-  /// the shard's nodes in the layout, and then the others in the order of replica_rank().
+  /// `kept`, then the shard's nodes in the layout, and then the others in the order of
+  /// replica_rank().
   std::vector<std::string> choose(ShardId shard, const NodeZones& candidates,
-                                  const std::string& home, std::uint32_t count) const;
+                                  const std::string& home, std::uint32_t count,
+                                  std::span<const std::string> kept = {}) const;
 
  private:
   NodeZones members_;

@@ -373,7 +373,8 @@ std::vector<std::string> FollowerSet::wanted_nodes() const {
                           .home = preferred_leader(placement),
                           .factor = context_.config.factor,
                           .min_in_sync = record_.min_in_sync(),
-                          .is_welcome = is_welcome});
+                          .is_welcome = is_welcome,
+                          .kept = kept_replicas(placement)});
 }
 
 }  // namespace segue::node

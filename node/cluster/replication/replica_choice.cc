@@ -7,6 +7,12 @@
 
 namespace segue::node {
 
+std::vector<std::string> kept_replicas(const v1::ShardPlacement& placement) {
+  const auto& nodes =
+      placement.has_move() ? placement.move().replicas() : placement.kept_replicas();
+  return {nodes.begin(), nodes.end()};
+}
+
 std::vector<std::string> choose_replicas(const ReplicaLayout& layout,
                                          const std::map<std::string, ReplicaCandidate>& candidates,
                                          const ReplicaNeeds& needs) {
@@ -22,7 +28,8 @@ std::vector<std::string> choose_replicas(const ReplicaLayout& layout,
       if (!std::ranges::contains(wanted, node.first) && suits(node))
         zones[node.first] = node.second.zone;
     }
-    for (std::string& id : layout.choose(needs.shard, zones, needs.home, goal - present))
+    for (std::string& id :
+         layout.choose(needs.shard, zones, needs.home, goal - present, needs.kept))
       wanted.push_back(std::move(id));
   };
   const auto any = [](const Candidate&) { return true; };

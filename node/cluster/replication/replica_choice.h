@@ -37,7 +37,12 @@ struct ReplicaNeeds {
   /// Returns true if a node without a copy is a good place for one. It is not called while the
   /// shard's usual nodes have their copies, so it may be expensive.
   std::function<bool(const std::string&)> is_welcome;
+  /// The nodes that a move has chosen for the replicas. They take precedence over the layout.
+  std::vector<std::string> kept = {};
 };
+
+/// Returns ReplicaNeeds::kept: the replicas that the shard's move states, or else its last move.
+std::vector<std::string> kept_replicas(const v1::ShardPlacement& placement);
 
 /// Returns the nodes that should have replicas. There are more than `needs.factor` if unreachable
 /// or full nodes leave fewer than `needs.min_in_sync`. Those nodes keep their replicas, so that

@@ -169,6 +169,24 @@ TEST(ShardLayout, ANewNodeTakesItsShareAndMostReplicasStay) {
   }
 }
 
+TEST(ShardLayout, PrefersTheKeptReplicasAsFarAsTheZonesAllow) {
+  using Nodes = std::vector<std::string>;
+  NodeZones nodes = nodes_in("aabbcc");
+  ReplicaLayout layout;
+  layout.update(8, nodes, 3);
+  const auto choose = [&](std::uint16_t shard, const Nodes& kept) {
+    Nodes chosen = layout.choose(ShardId(shard), nodes, "n1", 3, kept);
+    std::ranges::sort(chosen);
+    return chosen;
+  };
+  for (std::uint16_t shard = 0; shard < 8; ++shard) {
+    EXPECT_EQ(choose(shard, {"n1", "n3", "n6"}), (Nodes{"n1", "n3", "n6"}));
+    EXPECT_EQ(choose(shard, {"n2", "n4", "n5"}), (Nodes{"n1", "n4", "n5"}));
+  }
+  nodes.erase("n6");
+  EXPECT_EQ(choose(0, {"n1", "n3", "n6"}), (Nodes{"n1", "n3", "n5"}));
+}
+
 TEST(ShardLayout, ChoosesReplicasForAShardThatTheCatalogLacks) {
   const NodeZones nodes = nodes_in("aab");
   EXPECT_EQ(ReplicaLayout().choose(ShardId(5), nodes, "n2", 2),

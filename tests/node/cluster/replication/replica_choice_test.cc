@@ -2,11 +2,13 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <chrono>
 #include <map>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "node/cluster/replication/full_disks.h"
 
@@ -72,6 +74,29 @@ TEST(ReplicaChoice, FollowsTheTable) {
        }) {
     EXPECT_EQ(wanted_among(nodes), wanted) << nodes;
   }
+}
+
+TEST(ReplicaChoice, KeepsTheReplicasOfAMoveUntilOneIsOverdue) {
+  using Nodes = std::vector<std::string>;
+  v1::ShardPlacement placement;
+  for (const char* id : {"n1", "n2", "n3"}) placement.add_kept_replicas(id);
+  EXPECT_EQ(kept_replicas(placement), (Nodes{"n1", "n2", "n3"}));
+  placement.mutable_move()->set_target("n1");
+  EXPECT_EQ(kept_replicas(placement), Nodes{}) << "a drain leaves the choice to the layout";
+  for (const char* id : {"n1", "n4", "n5"}) placement.mutable_move()->add_replicas(id);
+
+  std::map<std::string, ReplicaCandidate> candidates;
+  for (const char* id : {"n1", "n2", "n3", "n4", "n5"}) candidates[id] = {.has_copy = true};
+  const auto wanted = [&] {
+    Nodes nodes = choose_replicas({}, candidates,
+                                  {ShardId(0), "n1", 3, 2, nullptr, kept_replicas(placement)});
+    std::ranges::sort(nodes);
+    return nodes;
+  };
+  EXPECT_EQ(wanted(), (Nodes{"n1", "n4", "n5"}));
+  candidates.erase("n2");
+  candidates["n5"] = {.has_copy = true, .is_full = true, .is_overdue = true};
+  EXPECT_EQ(wanted(), (Nodes{"n1", "n3", "n4"}));
 }
 
 TEST(ReplicaChoice, ACopyMustLeaveRoomToGrow) {
