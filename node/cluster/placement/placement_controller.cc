@@ -79,6 +79,13 @@ void PlacementController::end_transfers(ShardId shard) {
 
 // ---- Reports
 
+void PlacementController::describe_move(const v1::ShardPlacement& record,
+                                        v1::ShardReport& report) const {
+  outgoing_.describe(record, report);
+  if (is_replicated(record) && context_.describe_replicated_move)
+    context_.describe_replicated_move(report);
+}
+
 v1::ShardReports PlacementController::report() const {
   v1::ShardReports reports;
   reports.set_available_bytes(context_.available_bytes());
@@ -88,7 +95,7 @@ v1::ShardReports PlacementController::report() const {
     report.set_shard(record.shard());
     report.set_serving(context_.serves(placed_shard(record)));
     report.set_bytes(context_.shard_bytes(placed_shard(record)));
-    if (record.has_move()) outgoing_.describe(record, report);
+    if (record.has_move()) describe_move(record, report);
     if (report.serving() || report.phase() == v1::ShardReport::PHASE_SEALED) continue;
     if (context_.shards.contains(placed_shard(record))) {
       report.set_problem(local_.why_not_served(record).message());
@@ -111,7 +118,8 @@ PlacementController::Statistics PlacementController::statistics() const {
     if (!record.has_move()) continue;
     ++sum.outgoing;
     v1::ShardReport progress;
-    outgoing_.describe(record, progress);
+    progress.set_shard(record.shard());
+    describe_move(record, progress);
     sum.progress += progress_of(progress);
   }
   return sum;

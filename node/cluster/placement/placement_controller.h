@@ -63,6 +63,8 @@ class PlacementController {
   void add_shards();
   /// Decides which shards belong to the single-copy protocol.
   void assign_shards();
+  /// Adds the progress of the move in `record` to `report`.
+  void describe_move(const v1::ShardPlacement& record, v1::ShardReport& report) const;
 
   SingleCopyContext context_;
   const PlacementRecords& etcd_;

@@ -1,16 +1,38 @@
 #include "node/cluster/replication/rebuild.h"
 
+#include <algorithm>
+#include <utility>
+
 #include "common/catalog/replica_sets.h"
 
 namespace segue::node {
 
-Rebuild::Rebuild(ReplicationContext& context, ShardId shard, const FollowerProgress& target,
-                 std::uint64_t bytes_per_second)
+bool lacks_replicas(const ReplicationContext& context, ShardId shard) {
+  const v1::ReplicaSet* record = context.records.find(shard);
+  if (record == nullptr) return false;
+  const auto counts = [&](const v1::ReplicaSet::Replica& replica) {
+    return replica.in_sync() &&
+           context.full_disks.full_for(replica.node(), context.now()) == Duration::zero();
+  };
+  return std::cmp_less(std::ranges::count_if(record->replicas(), counts), context.config.factor);
+}
+
+Rebuild::Rebuild(ReplicationContext& context, ShardId shard, const FollowerProgress& target)
     : context_(context),
       shard_(shard),
       copy_(target.copy()),
-      sender_(context.node, shard,
-              {target.node(), context.catalog.endpoint_of(target.node()), bytes_per_second}) {}
+      sender_(context.node, shard, {target.node(), context.catalog.endpoint_of(target.node())}) {}
+
+bool Rebuild::is_repair() const {
+  return !intact_at_ || context_.now() - *intact_at_ >= context_.timeouts.stall();
+}
+
+std::uint64_t Rebuild::rate(const ReplicaLeader& leader) const {
+  if (is_repair()) return leader.is_serving() ? context_.config.recovery_bytes_per_second : 0;
+  const v1::ShardPlacement& placement = context_.placement(shard_);
+  return placement.has_move() ? placement.move().bytes_per_second()
+                              : context_.move_bytes_per_second;
+}
 
 bool Rebuild::is_best_source() {
   if (count_in_sync(*context_.records.find(shard_)) == 1) return true;
@@ -25,6 +47,8 @@ Result<Step> Rebuild::step(ReplicaLeader& leader) {
       target->state() == State::kTooFarBehind) {
     return Step::kDone;
   }
+  if (leader.is_serving() && !lacks_replicas(context_, shard_)) intact_at_ = context_.now();
+  sender_.set_rate(rate(leader));
   SEGUE_RETURN_IF_ERROR(sender_.poll());
   if (!sender_.has_offered() && !is_best_source()) return Step::kRetryLater;
   if (sender_.offer() == Step::kRetryLater) return Step::kRetryLater;

@@ -84,6 +84,7 @@ struct ReplicationParts {
 /// The collaborators, settings and state that the parts of Replicator share.
 struct ReplicationContext : ReplicationParts {
   ReplicationConfig config = {};
+  std::uint64_t move_bytes_per_second = 0;  // the setting moves.bytes_per_second
   ReplicationTimeouts timeouts = {};
   NodeZones zones = {};  // from the configuration
   ReplicaLayout layout = {};

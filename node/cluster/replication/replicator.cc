@@ -4,6 +4,7 @@
 #include <google/protobuf/arena.h>
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "common/catalog/replica_sets.h"
@@ -18,6 +19,8 @@ namespace {
 // send window open while the follower has nothing to acknowledge.
 constexpr std::uint64_t kUnreportedBytes = 512 << 10;
 
+constexpr Duration kMaxRepairBackoff = std::chrono::minutes(5);
+
 constexpr const char* kNoSourceProblem =
     "this node has no data, and no other node is serving the shards that etcd lists; check that "
     "the volumes are mounted, and run `segue status`";
@@ -29,12 +32,17 @@ ShardId shard_number(std::uint32_t number) {
 }  // namespace
 
 Replicator::Replicator(ReplicationParts parts)
-    : records_(parts.records), context_{std::move(parts)} {}
+    : records_(parts.records), context_{std::move(parts)} {
+  context_.node.describe_replicated_move = [this](v1::ShardReport& report) {
+    if (const Replica* replica = find(report.shard()))
+      progress_.describe_move(replica->leader(), report);
+  };
+}
 
 void Replicator::configure(const ClusterConfig& config, std::unique_ptr<RecordStore> store) {
   context_.config = config.replication;
   for (const NodeConfig& node : config.nodes) context_.zones[node.id] = node.zone;
-  move_bytes_per_second_ = config.moves.bytes_per_second;
+  context_.move_bytes_per_second = config.moves.bytes_per_second;
   if (store == nullptr) return;
   records_.set_store(std::move(store));
   if (is_active()) return;
@@ -334,51 +342,69 @@ void Replicator::abandon_rebuild(ShardId shard) {
 }
 
 void Replicator::step_rebuild() {
-  if (rebuild_) {
-    ReplicaLeader* leader = replicas_[rebuild_->shard().value].leader();
-    const Result<Step> step = leader != nullptr ? rebuild_->step(*leader) : Step::kDone;
-    if (step && *step == Step::kRetryLater) return;
-    if (step) {
-      ++context_.counted.rebuilds;
-    } else {
-      context_.node.log.warn(
-          "rebuild_interrupted",
-          {{"shard", rebuild_->shard()}, {"node", rebuild_->node()}, {"reason", step.status()}});
-    }
-    next_rebuild_ = context_.now() + (step ? Duration::zero() : context_.timeouts.heartbeat());
-    end_rebuild();
-  }
-  if (idle_ || context_.now() < next_rebuild_ || shutdown_.has_started()) return;
-  next_rebuild_ = context_.now() + context_.timeouts.tick();
-  // Rebuild the replicas of unavailable shards first. Start at a random shard, so that one transfer
-  // that keeps failing cannot starve the others.
-  const std::uint32_t shards = shard_count();
-  SEGUE_CHECK(shards > 0);
-  const std::uint64_t start = context_.node.random.below(shards);
-  for (std::uint32_t count = 0; count < 2 * shards; ++count) {
-    const ShardId shard = shard_number(static_cast<std::uint32_t>((start + count) % shards));
-    const ReplicaLeader* leader = replicas_[shard.value].leader();
-    if (leader == nullptr || (count < shards && leader->is_serving())) continue;
-    if (const FollowerProgress* target = leader->find_snapshot_target()) {
-      // A snapshot starts with a checkpoint. Without space for it, the transfer would only keep the
-      // target from receiving the snapshots of other leaders.
-      if (context_.health.disk_full() &&
-          context_.node.disk.stats().free_bytes <= context_.node.host.unstored_bytes(shard)) {
-        continue;
-      }
-      const std::uint64_t rate = count_in_sync(*records_.find(shard)) < context_.config.factor
-                                     ? context_.config.recovery_bytes_per_second
-                                     : move_bytes_per_second_;
-      rebuild_.emplace(context_, shard, *target, leader->is_serving() ? rate : 0);
-      return;
-    }
-  }
+  if (rebuild_) continue_rebuild();
+  const TimePoint now = context_.now();
+  if (idle_ || now < next_rebuild_ || shutdown_.has_started()) return;
+  const bool repairs_first = now >= repairs_first_at_;
+  if (rebuild_ && (rebuild_->is_repair() || !repairs_first)) return;
+  next_rebuild_ = now + context_.timeouts.tick();
+  std::optional<ShardId> shard =
+      find_rebuild([this](ShardId one) { return !replicas_[one.value].leader()->is_serving(); });
+  if (!shard && repairs_first)
+    shard = find_rebuild([this](ShardId one) { return needs_repair(one); });
+  if (!shard && !rebuild_) shard = find_rebuild([](ShardId) { return true; });
+  if (!shard) return;
+  // Interrupt a move, because its rate limit could delay the repair for hours. It later continues
+  // from the files that have arrived.
+  if (rebuild_) end_rebuild(Status(Code::kResourceLocked, std::string(kRepairGoesFirst)));
+  rebuild_.emplace(context_, *shard, *replicas_[shard->value].leader()->find_snapshot_target());
 }
 
-void Replicator::end_rebuild() {
+void Replicator::continue_rebuild() {
+  ReplicaLeader* leader = replicas_[rebuild_->shard().value].leader();
+  const Result<Step> step = leader != nullptr ? rebuild_->step(*leader) : Step::kDone;
+  if (step && *step == Step::kRetryLater) return;
+  if (step) ++context_.counted.rebuilds;
+  const Duration delay = step ? Duration::zero() : context_.timeouts.heartbeat();
+  next_rebuild_ = context_.now() + delay;
+  if (rebuild_->is_repair()) {
+    repair_backoff_ = step ? delay : std::min(2 * repair_backoff_ + delay, kMaxRepairBackoff);
+    repairs_first_at_ = context_.now() + repair_backoff_;
+  }
+  end_rebuild(step.status());
+}
+
+std::optional<ShardId> Replicator::find_rebuild(const std::function<bool(ShardId)>& suits) {
+  std::vector<ShardId> found;
+  for (std::uint32_t number = 0; number < shard_count(); ++number) {
+    const ShardId shard = shard_number(number);
+    const ReplicaLeader* leader = replicas_[number].leader();
+    if (leader == nullptr || leader->find_snapshot_target() == nullptr || !suits(shard) ||
+        (rebuild_ && rebuild_->shard() == shard)) {
+      continue;
+    }
+    // A snapshot starts with a checkpoint. Without space for it, the transfer would only keep the
+    // target from receiving the snapshots of other leaders.
+    if (!context_.health.disk_full() ||
+        context_.node.disk.stats().free_bytes > context_.node.host.unstored_bytes(shard)) {
+      found.push_back(shard);
+    }
+  }
+  // Choose at random, so that one transfer that keeps failing cannot starve the others.
+  if (found.empty()) return std::nullopt;
+  return found[context_.node.random.below(found.size())];
+}
+
+void Replicator::end_rebuild(const Status& outcome) {
+  if (!outcome) {
+    context_.node.log.warn(
+        "rebuild_interrupted",
+        {{"shard", rebuild_->shard()}, {"node", rebuild_->node()}, {"reason", outcome}});
+  }
   if (ReplicaLeader* leader = replicas_[rebuild_->shard().value].leader()) {
     leader->set_rebuilding(0, false);
   }
+  progress_.on_rebuild_ended(outcome);
   rebuild_.reset();
 }
 

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -68,6 +69,7 @@ class Replicator final : public TransferOwner {
   bool replaces_copy(ShardId shard) const override {
     return replicas_.at(shard.value).stale_copy().is_replaceable();
   }
+  bool needs_repair(ShardId shard) const override { return lacks_replicas(context_, shard); }
   Status append(const storage::ReplayedRecord& /*entry*/) override {
     return Status(Code::kFrameError, "a replica takes log entries only in replication requests");
   }
@@ -118,7 +120,11 @@ class Replicator final : public TransferOwner {
   void send_entries();
   void send_replies();
   void step_rebuild();
-  void end_rebuild();
+  /// Ends the running rebuild if it is complete or has failed.
+  void continue_rebuild();
+  /// Returns a shard with a follower that waits for a snapshot, and for which `suits` is true.
+  std::optional<ShardId> find_rebuild(const std::function<bool(ShardId)>& suits);
+  void end_rebuild(const Status& outcome = {});
   std::uint64_t count_out_of_sync() const;
   std::uint64_t count_set_aside() const;
 
@@ -134,8 +140,11 @@ class Replicator final : public TransferOwner {
   RecoveryProgress progress_{context_, rebuild_};
   OutdatedCopies outdated_{context_};
   ShutdownSequence shutdown_{context_};
-  std::uint64_t move_bytes_per_second_ = 0;
   TimePoint next_rebuild_{};
+  /// Repairs lose their priority for a growing time after each failure, so that one that keeps
+  /// failing cannot starve the moves.
+  Duration repair_backoff_{};
+  TimePoint repairs_first_at_{};
   TimePoint next_tick_ = TimePoint::max();  // no tick runs without a store
   TimePoint polled_at_{};
   TimePoint active_at_{};

@@ -3,6 +3,7 @@
 #include <chrono>
 #include <utility>
 
+#include "common/catalog/replica_sets.h"
 #include "common/proto_helpers/throttle.h"
 
 namespace segue::node {
@@ -56,7 +57,6 @@ Status OutgoingMove::step() {
     return sender_.check_progress();
   }
   SEGUE_RETURN_IF_ERROR(sender_.step());
-  meter_.sample(sender_.remaining_bytes(), context_.clock.now());
   if (phase_ != Phase::kSealed) catch_up();
   if (phase_ != Phase::kSealed) return sender_.check_progress();
   if (!sender_.target().sealed()) return sender_.check_progress(kSealStallLimit);
@@ -117,7 +117,7 @@ void OutgoingMove::hand_over() {
   changed.set_node(record_.move().target());
   changed.set_copy(copy_);
   changed.set_epoch(record_.epoch() + 1);
-  changed.clear_move();
+  finish_move(changed);
   context_.store.compare_and_swap(std::move(changed));
 }
 
@@ -128,7 +128,7 @@ void OutgoingMove::describe(v1::ShardReport& report) const {
                                               : v1::ShardReport::PHASE_CATCHING_UP);
   report.set_copied_bytes(sender_.staged_bytes() + sender_.sent_bytes());
   report.set_total_bytes(report.copied_bytes() + sender_.remaining_bytes());
-  report.set_bytes_per_second(meter_.bytes_per_second());
+  report.set_bytes_per_second(sender_.speed());
   report.set_elapsed_ms(milliseconds_since(sender_.began()));
 }
 

@@ -3,7 +3,6 @@
 #include <cstdint>
 
 #include "node/cluster/single_copy/local_shards.h"
-#include "node/cluster/transfer/progress_meter.h"
 #include "node/cluster/transfer/shard_sender.h"
 
 namespace segue::node {
@@ -44,7 +43,6 @@ class OutgoingMove {
   const ShardId shard_;
   const std::uint64_t copy_;
   ShardSender sender_;
-  ProgressMeter meter_;
   Phase phase_ = Phase::kOffering;
   TimePoint sealed_at_{};
 };

@@ -40,6 +40,7 @@ void IncomingTransfers::abandon(ShardId shard) {
 void IncomingTransfers::step() {
   // The source needs no notice, because it sees the same record.
   if (learner_ && learner_->is_obsolete()) end_attempt();
+  give_way_to_repair();
   admit_next();
   if (!learner_) return;
   const Result<v1::TransferStatus> progress = learner_->step();
@@ -50,9 +51,27 @@ void IncomingTransfers::step() {
   }
 }
 
+bool IncomingTransfers::is_repair(const v1::TransferOffer& offer) const {
+  // Leave out a snapshot that does not fit. Each of its retries would interrupt a move again.
+  const Result<TransferOwner*> owner = check_offer(offer);
+  return owner && (*owner)->needs_repair(ShardId(static_cast<std::uint16_t>(offer.shard()))) &&
+         offer.bytes() < context_.available_bytes();
+}
+
+void IncomingTransfers::give_way_to_repair() {
+  if (offers_.empty() || !learner_ || !learner_->awaits_chunks() ||
+      learner_->owner().needs_repair(learner_->shard()) ||
+      std::ranges::none_of(offers_, [this](const auto& one) { return is_repair(one.second); })) {
+    return;
+  }
+  refuse(source_, Status(Code::kResourceLocked, std::string(kRepairGoesFirst)));
+}
+
 void IncomingTransfers::admit_next() {
   while (!learner_ && !offers_.empty()) {
-    const auto [peer, offer] = *offers_.begin();
+    const auto repair =
+        std::ranges::find_if(offers_, [this](const auto& one) { return is_repair(one.second); });
+    const auto [peer, offer] = repair != offers_.end() ? *repair : *offers_.begin();
     offers_.erase(peer);
     const Result<TransferOwner*> owner = check_offer(offer);
     if (!owner) {

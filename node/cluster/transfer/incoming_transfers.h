@@ -10,7 +10,8 @@
 namespace segue::node {
 
 /// Admits the shards that other nodes offer to this one, one at a time and oldest link first.
-/// Reactor thread only.
+/// A repair goes first, and interrupts a move, whose rate limit could delay it for hours. Reactor
+/// thread only.
 class IncomingTransfers {
  public:
   /// `context` must outlive this object.
@@ -33,6 +34,9 @@ class IncomingTransfers {
  private:
   /// Returns the owner that expects the shard, or why the offer must be refused.
   Result<TransferOwner*> check_offer(const v1::TransferOffer& offer) const;
+  /// Returns true if `offer` would be accepted, and its shard lacks replicas.
+  bool is_repair(const v1::TransferOffer& offer) const;
+  void give_way_to_repair();
   void admit_next();
   void end_attempt();
   void refuse(PeerId peer, const Status& reason);

@@ -15,6 +15,8 @@ class ProgressMeter {
 
   /// Ignores a sample that follows the previous one within kInterval.
   void sample(std::uint64_t bytes_left, TimePoint now);
+  /// Like sample(), but takes a count that grows. Use only one of the two.
+  void sample_sent(std::uint64_t bytes, TimePoint now) { sample(UINT64_MAX - bytes, now); }
   /// Returns the average of the last few seconds, or 0 if there was no gain in that time.
   std::uint64_t bytes_per_second() const;
 

@@ -35,6 +35,8 @@ class ShardLearner {
   Result<v1::TransferStatus> step();
   /// Returns true if the attempt has begun and the shard's record no longer names it.
   bool is_obsolete() const { return copy_ != 0 && !is_expected(copy_); }
+  /// Returns true until the last chunk of the snapshot has arrived.
+  bool awaits_chunks() const { return phase_ < Phase::kInstalling; }
   ShardId shard() const { return shard_; }
   TransferOwner& owner() const { return owner_; }
 

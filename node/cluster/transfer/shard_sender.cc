@@ -137,7 +137,22 @@ Status ShardSender::check_progress(std::optional<std::chrono::seconds> limit) co
 
 Status ShardSender::step() {
   send_more();
+  // Leave out the wait for the first checkpoint, which says nothing about the speed of the copy.
+  if (sent_bytes_ > 0) meter_.sample_sent(sent_bytes_, context_.clock.now());
   return failure_;
+}
+
+void ShardSender::set_rate(std::uint64_t bytes_per_second) {
+  if (!first_round_ || bytes_per_second == bytes_per_second_) return;
+  bytes_per_second_ = bytes_per_second;
+  // Forget the wait and the speed of the old limit, which may have been far lower.
+  next_chunk_at_ = std::min(next_chunk_at_, context_.clock.now());
+  meter_ = {};
+}
+
+std::uint64_t ShardSender::speed() const {
+  const std::uint64_t measured = meter_.bytes_per_second();
+  return bytes_per_second_ > 0 ? std::min(measured, bytes_per_second_) : measured;
 }
 
 void ShardSender::send_handover(const v1::ShardHandover& handover) {
@@ -186,7 +201,8 @@ void ShardSender::send_chunk(const storage::SnapshotChunk& chunk) {
   // Limit publishers only during a later round. Between rounds nothing is sent, so the limit would
   // pause them for an entire checkpoint.
   convergence_.limit_publishers(chunk.round > 1 && chunk.remaining_bytes > 0);
-  if (chunk.round > 1) bytes_per_second_ = 0;
+  first_round_ = chunk.round <= 1;
+  if (!first_round_) bytes_per_second_ = 0;
   if (bytes_per_second_ > 0) {
     next_chunk_at_ = std::max(next_chunk_at_, context_.clock.now() - kRateBurst) +
                      Duration(chunk.bytes.size() * std::nano::den / bytes_per_second_);

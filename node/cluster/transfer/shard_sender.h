@@ -11,6 +11,7 @@
 #include "common/base/step.h"
 #include "common/catalog/catalog_state.h"
 #include "node/cluster/transfer/convergence.h"
+#include "node/cluster/transfer/progress_meter.h"
 #include "node/cluster/transfer/transfer_context.h"
 
 namespace segue::node {
@@ -45,6 +46,8 @@ class ShardSender final : private NodeLink::Events {
   void begin(std::uint64_t copy, CatalogPosition after = {});
   /// Sends as much as the window and the rate allow. Requires begin().
   Status step();
+  /// Changes Options::bytes_per_second for the rest of the first round.
+  void set_rate(std::uint64_t bytes_per_second);
   /// Passes on the unlogged state of the sealed shard, unless it exceeds kMaxHandoverBytes.
   void send_handover(const v1::ShardHandover& handover);
   TimePoint next_timer() const;
@@ -70,6 +73,8 @@ class ShardSender final : private NodeLink::Events {
   std::uint64_t staged_bytes() const { return staged_bytes_; }
   /// Returns the bytes left in the snapshot's current round.
   std::uint64_t remaining_bytes() const { return remaining_bytes_; }
+  /// Returns the recent speed in bytes per second, or 0 if it is not known or nothing is sent.
+  std::uint64_t speed() const;
 
  private:
   void on_up(const v1::PeerHelloOk&) override {}
@@ -93,6 +98,7 @@ class ShardSender final : private NodeLink::Events {
   TransferContext& context_;
   const ShardId shard_;
   std::uint64_t bytes_per_second_;  // 0 after the first round
+  bool first_round_ = true;
   const bool sends_log_;
   const std::unique_ptr<LinkTransport> transport_;
   NodeLink link_;
@@ -111,6 +117,7 @@ class ShardSender final : private NodeLink::Events {
   Status failure_;
   TimePoint next_chunk_at_{};  // the rate limit allows no chunk before this time
   std::uint64_t sent_bytes_ = 0;
+  ProgressMeter meter_;
   std::uint64_t remaining_bytes_ = 0;
   bool final_round_ = false;
   std::optional<LogIndex> sent_;  // the end of the sent log, once the snapshot is sent

@@ -5,6 +5,7 @@
 #include <functional>
 #include <set>
 #include <string>
+#include <string_view>
 
 #include "common/zmq/node_link.h"
 #include "node/base/peer/peer_output.h"
@@ -17,6 +18,9 @@ namespace segue::node {
 /// A larger v1::ShardHandover may not fit in a frame, so it is not sent. The shard's next leader
 /// then starts as after a restart.
 inline constexpr std::size_t kMaxHandoverBytes = 128 << 20;
+
+/// The reason why the snapshot of a move was interrupted, on either node.
+inline constexpr std::string_view kRepairGoesFirst = "the repair of another shard goes first";
 
 struct TransferOptions {
   std::string node_id = {};
@@ -46,6 +50,8 @@ struct TransferContext {
   Logger& log;
   /// The shards whose files are being deleted. They must not be opened until that has ended.
   std::set<ShardId> dropping = {};
+  /// Replaces the progress in the report on a replicated shard that has a move. Replicator sets it.
+  std::function<void(v1::ShardReport&)> describe_replicated_move = {};
 
   /// Closes the shard, and replaces its copy with a tombstone of the record `version`. Requires
   /// that no transfer uses the copy. Logs the outcome and passes it to `done`; retry after an

@@ -18,6 +18,8 @@ class TransferOwner {
   virtual std::optional<storage::ShardCopy> arriving_copy(ShardId shard) const = 0;
   /// Returns true if the shard has a stale copy, which the arriving one may replace.
   virtual bool replaces_copy(ShardId /*shard*/) const { return false; }
+  /// Returns true if the shard lacks replicas, so that its transfer goes ahead of the others.
+  virtual bool needs_repair(ShardId /*shard*/) const { return false; }
   /// Logs an entry that follows the snapshot of the arriving copy. Fails like ShardHost::append().
   virtual Status append(const storage::ReplayedRecord& entry) = 0;
   /// Keeps the source's unlogged state, so that consumers can continue once this node serves.
