@@ -15,15 +15,23 @@ namespace {
 
 /// Returns the average speed of the running moves in bytes per second, or 0 if it is not known yet.
 std::uint64_t measured_move_rate(const v1::ClusterStatusOk& cluster) {
-  std::uint64_t bytes = 0;
-  std::uint64_t milliseconds = 0;
+  std::uint64_t sum = 0;
+  std::uint64_t count = 0;
   for (const v1::ShardDescription& shard : cluster.shards()) {
     const v1::ShardReport& report = shard.report();
-    if (report.phase() != v1::ShardReport::PHASE_COPYING || report.elapsed_ms() < 1000) continue;
-    bytes += report.copied_bytes();
-    milliseconds += report.elapsed_ms();
+    if (report.phase() != v1::ShardReport::PHASE_COPYING || report.bytes_per_second() == 0)
+      continue;
+    sum += report.bytes_per_second();
+    ++count;
   }
-  return milliseconds == 0 ? 0 : bytes * 1000 / milliseconds;
+  return count == 0 ? 0 : sum / count;
+}
+
+/// Returns the move's own speed, or else `measured` as far as the move's rate limit allows.
+std::uint64_t expected_rate(const v1::ShardDescription& shard, std::uint64_t measured) {
+  if (shard.report().bytes_per_second() > 0) return shard.report().bytes_per_second();
+  const std::uint64_t limit = shard.placement().move().bytes_per_second();
+  return limit > 0 && measured > 0 ? std::min(limit, measured) : std::max(limit, measured);
 }
 
 void wait_if_down(const v1::ClusterStatusOk& cluster, const std::string& id,
@@ -41,7 +49,7 @@ std::uint64_t add_unfinished_move(const v1::PlannedMove& move, const v1::Cluster
   const v1::ShardReport& report = shard.report();
   const std::uint64_t total = report.total_bytes() > 0 ? report.total_bytes() : move.bytes();
   const std::uint64_t copied =
-      shard.placement().has_move() ? std::min(total, report.copied_bytes()) : total;
+      move_phase(shard) < MovePhase::kSwitching ? std::min(total, report.copied_bytes()) : total;
   progress.running = true;
   progress.bytes += total;
   progress.copied_bytes += copied;
@@ -57,8 +65,11 @@ void add_ended_move(const v1::ClusterChange& change, const v1::PlannedMove& move
   // Any target satisfies a drain, and a later drain may have chosen another one.
   const bool drained =
       std::ranges::count(change.drain(), move.source()) > 0 && home_of(shard) != move.source();
+  // Only a named move pins its shard, so the cluster may have moved any other one again.
+  const bool moved_again = change.move().empty() && !shard.placement().move_reason().empty() &&
+                           !shard.placement().has_move();
   progress.bytes += move.bytes();
-  if (home_of(shard) == move.target() || drained) {
+  if (home_of(shard) == move.target() || drained || moved_again) {
     ++progress.finished_moves;
     progress.copied_bytes += move.bytes();
     return;
@@ -78,11 +89,12 @@ void add_drain(const v1::ClusterStatusOk& cluster, const std::string& id, MovePr
   for (const v1::ShardDescription& shard : cluster.shards())
     progress.running |=
         shard.placement().previous_node() == id || (home_of(shard) == id && is_moving(shard));
-  if (progress.running || !progress.failures.empty()) return;
+  if (progress.running) return;
+  if (const std::string problem = drain_problem(cluster, *node); !problem.empty())
+    progress.failures.push_back(fmt::format("node {}: {}", id, problem));
+  if (!progress.failures.empty()) return;
   const std::size_t replicas = replicas_on(cluster, id);
-  if (std::ranges::count(cluster.shards(), id, home_of) > 0) {
-    progress.failures.push_back(fmt::format("node {} still owns shards; repeat the command", id));
-  } else if (replicas > 0) {
+  if (replicas > 0) {
     progress.running = true;
     progress.obstacle = fmt::format("node {} still has {}", id, counted(replicas, "replica"));
   } else if (cluster.catalog_leader() == id) {
@@ -111,13 +123,15 @@ MoveProgress progress_of(const v1::ClusterChange& change, const std::vector<v1::
   for (v1::PlannedMove move : moves) {
     if (std::cmp_greater_equal(move.shard(), cluster.shards_size())) continue;
     const v1::ShardDescription& shard = cluster.shards()[move.shard()];
-    if (!is_moving(shard)) {
+    // Do not wait for an automatic move that has started after the change's own.
+    const bool is_superseded = !shard.placement().move_reason().empty() &&
+                               shard.placement().move().target() != move.target();
+    if (!is_moving(shard) || is_superseded) {
       add_ended_move(change, move, shard, progress);
       continue;
     }
     move.set_bytes(add_unfinished_move(move, cluster, progress));
-    move.set_bytes_per_second(measured > 0 ? measured
-                                           : shard.placement().move().bytes_per_second());
+    move.set_bytes_per_second(expected_rate(shard, measured));
     remaining.push_back(std::move(move));
   }
   progress.seconds_left = estimate_seconds(remaining);
@@ -139,7 +153,7 @@ std::vector<v1::PlannedMove> pending_moves(const v1::ClusterStatusOk& cluster) {
     move.set_shard(shard.shard());
     move.set_source(home_of(shard));
     move.set_target(shard.placement().move().target());
-    move.set_bytes(shard.report().bytes());
+    move.set_bytes(shard.report().total_bytes());
     move.set_bytes_per_second(shard.placement().move().bytes_per_second());
   }
   return moves;

@@ -230,9 +230,9 @@ MovePhase move_phase(const v1::ShardDescription& shard) {
   if (!placement.has_move()) {
     return placement.previous_node().empty() ? MovePhase::kNone : MovePhase::kFinishing;
   }
-  if (has_replicas(shard)) return replicated_move_phase(shard, placement.move().target());
-  if (!shard.has_report()) return MovePhase::kUnreported;
   switch (shard.report().phase()) {
+    case v1::ShardReport::PHASE_QUEUED:
+      return MovePhase::kQueued;
     case v1::ShardReport::PHASE_COPYING:
       return MovePhase::kCopying;
     case v1::ShardReport::PHASE_CATCHING_UP:
@@ -240,8 +240,11 @@ MovePhase move_phase(const v1::ShardDescription& shard) {
     case v1::ShardReport::PHASE_SEALED:
       return MovePhase::kSwitching;
     default:
-      return MovePhase::kQueued;
+      break;
   }
+  // A leader reports no phase once nothing is left to copy, and then the records show the rest.
+  if (has_replicas(shard)) return replicated_move_phase(shard, placement.move().target());
+  return shard.has_report() ? MovePhase::kQueued : MovePhase::kUnreported;
 }
 
 std::optional<std::uint64_t> Progress::seconds_left() const {
@@ -266,13 +269,7 @@ Progress progress_of(const v1::ShardReport& report) {
 }
 
 Progress progress_of_move(const v1::ShardDescription& shard) {
-  // A shard reports either the move of its single copy or its followers, and never both.
-  Progress progress = progress_of(shard.report());
-  const std::string& target = shard.placement().move().target();
-  if (!is_in_sync(newest_replica_set(shard), target)) {
-    progress += progress_of(follower_report(shard, target));
-  }
-  return progress;
+  return progress_of(shard.report());
 }
 
 Progress progress_of_recovery(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node) {
@@ -372,6 +369,26 @@ bool is_drained(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& n
          std::ranges::none_of(cluster.shards(), [&](const auto& shard) {
            return shard.placement().previous_node() == node.id();
          });
+}
+
+std::string drain_problem(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node) {
+  if (!node.draining()) return {};
+  const v1::ShardDescription* named = nullptr;
+  std::uint64_t stopped = 0;
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    if (home_of(shard) != node.id() || is_moving(shard)) continue;
+    ++stopped;
+    // Prefer a failure, because its cause must be removed before the drain is repeated.
+    if (named == nullptr || !shard.placement().move_failure().empty()) named = &shard;
+  }
+  if (named == nullptr) return {};
+  const std::string& failure = named->placement().move_failure();
+  return fmt::format(
+      "its drain has stopped for {}, because the move of shard {} was {}. Run `segue node drain "
+      "{}` to finish the drain, or `segue node drain {}` to keep the node",
+      counted(stopped, "shard"), named->shard(),
+      failure.empty() ? "cancelled" : "given up (" + failure + ")", shell_operand(node.id()),
+      shell_operand(node.id(), "--cancel"));
 }
 
 bool nodes_are_empty(const v1::ClusterStatusOk& cluster) {

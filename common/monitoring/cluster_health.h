@@ -60,7 +60,7 @@ struct Progress {
 };
 /// Returns the progress of a snapshot if the follower needs one, and otherwise that of its log.
 Progress progress_of(const v1::ReplicaReport::Follower& follower);
-/// Returns the progress of the move of a single copy.
+/// Returns the progress of the move that `report` describes.
 Progress progress_of(const v1::ShardReport& report);
 /// Returns the progress of the shard's move, if any.
 Progress progress_of_move(const v1::ShardDescription& shard);
@@ -76,6 +76,9 @@ const v1::NodeDescription* find_node(const v1::ClusterStatusOk& cluster, std::st
 std::size_t replicas_on(const v1::ClusterStatusOk& cluster, std::string_view node);
 /// Returns true if `node` has finished draining and can be removed.
 bool is_drained(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node);
+/// Returns the problem and its remedy if the node's drain cannot end, because a move was cancelled
+/// or given up. Otherwise returns an empty string.
+std::string drain_problem(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node);
 
 /// Returns true if the node's copy of `shard` has committed entries that the leader lacks.
 bool is_set_aside(const v1::NodeDescription& node, std::uint32_t shard);

@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include "cli/admin/change_report.h"
 #include "tests/fakes/text_proto.h"
 
 namespace segue::cli {
@@ -43,19 +42,6 @@ TEST_F(MoveProgressTest, EstimatesFromTheBusiestNode) {
   EXPECT_EQ(estimate_seconds({planned(0, "a", "c", 30, 0)}), std::nullopt);
 }
 
-TEST(ChangeReport, NamesTheNodesThatARebalanceLeavesShort) {
-  const auto cluster = text_proto<v1::ClusterStatusOk>(
-      "nodes {id: 'n1' shards: 4} nodes {id: 'n2'} nodes {id: 'n3'} nodes {id: 'n4' draining: "
-      "true}");
-  using Nodes = std::vector<std::string>;
-  const auto rebalance = text_proto<v1::ClusterChange>("rebalance: true");
-  EXPECT_EQ(underfilled_nodes(cluster, rebalance, {planned(0, "n1", "n2"), planned(1, "n1", "n2")}),
-            Nodes{"n3"});
-  EXPECT_EQ(underfilled_nodes(cluster, rebalance, {planned(0, "n1", "n2"), planned(1, "n1", "n3")}),
-            Nodes{});
-  EXPECT_EQ(underfilled_nodes(cluster, {}, {}), Nodes{});
-}
-
 TEST_F(MoveProgressTest, AReplicatedDrainEndsWithTheLastReplica) {
   cluster_.set_catalog_leader("n2");
   cluster_.mutable_nodes(0)->set_connected(false);
@@ -75,10 +61,40 @@ TEST_F(MoveProgressTest, AReplicatedDrainEndsWithTheLastReplica) {
 TEST_F(MoveProgressTest, PrefersTheMeasuredRateAndNamesObstacles) {
   EXPECT_EQ(progress().seconds_left, 10u);
   *cluster_.mutable_shards(0)->mutable_report() = text_proto<v1::ShardReport>(
-      "phase: PHASE_COPYING copied_bytes: 200 total_bytes: 900 elapsed_ms: 4000");
+      "phase: PHASE_COPYING copied_bytes: 200 total_bytes: 900 elapsed_ms: 1000 "
+      "bytes_per_second: 50");
   EXPECT_EQ(progress().text(), "0 of 1 shard moved, 200 B of 900 B, about 14s left");
   cluster_.mutable_nodes(1)->set_connected(false);
   EXPECT_EQ(progress().obstacle, "node n2 is not connected");
+}
+
+TEST_F(MoveProgressTest, DoesNotEstimateAMoveFromAnotherWithAHigherLimit) {
+  *cluster_.add_shards() = text_proto<v1::ShardDescription>(
+      "shard: 1 report {phase: PHASE_COPYING bytes_per_second: 1000}");
+  EXPECT_EQ(progress().seconds_left, 10u);
+  cluster_.mutable_shards(1)->mutable_report()->set_bytes_per_second(20);
+  EXPECT_EQ(progress().seconds_left, 50u);
+}
+
+TEST_F(MoveProgressTest, AHandoverHasNothingLeftToCopy) {
+  set_shard(R"(node: 'n1' report {bytes: 5000}
+               placement {mode: MODE_REPLICATED home: 'n1' move {target: 'n2' bytes_per_second: 1}
+                          replica_set {replicas {node: 'n2' in_sync: true}}})");
+  EXPECT_EQ(pending_moves(cluster_).at(0).bytes(), 0u);
+  EXPECT_EQ(progress().text(), "0 of 1 shard moved, 1000 B of 1000 B");
+}
+
+TEST_F(MoveProgressTest, IgnoresALaterAutomaticMove) {
+  cluster_.set_catalog_leader("n2");
+  const auto rebalance = text_proto<v1::ClusterChange>("rebalance: true");
+  for (const char* shard : {"node: 'n2' placement {move_reason: 'busy' move {target: 'n3'}}",
+                            "node: 'n3' placement {move_reason: 'busy'}"}) {
+    set_shard(shard);
+    const MoveProgress own = progress_of(rebalance, {planned(0, "n1", "n2")}, cluster_);
+    EXPECT_FALSE(own.running) << shard;
+    EXPECT_EQ(own.finished_moves, 1u) << shard;
+    EXPECT_EQ(progress_of({}, pending_moves(cluster_), cluster_).finished_moves, 0u) << shard;
+  }
 }
 
 TEST_F(MoveProgressTest, ADrainEndsOnlyWhenTheNodeCanBeRemoved) {
@@ -94,7 +110,9 @@ TEST_F(MoveProgressTest, ADrainEndsOnlyWhenTheNodeCanBeRemoved) {
 TEST_F(MoveProgressTest, ReportsAFailureUnlessTheCatalogMayBeOutdated) {
   set_shard("node: 'n1' placement {move_failure: 'no space'}");
   EXPECT_FALSE(progress().running);
-  EXPECT_EQ(progress().failures, std::vector<std::string>{"shard 0 did not move to n2: no space"});
+  ASSERT_EQ(progress().failures.size(), 2u);
+  EXPECT_EQ(progress().failures[0], "shard 0 did not move to n2: no space");
+  EXPECT_TRUE(progress().failures[1].starts_with("node n1: its drain has stopped"));
   cluster_.set_catalog_available(false);
   EXPECT_TRUE(progress().running);
 }

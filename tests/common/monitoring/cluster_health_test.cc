@@ -26,6 +26,33 @@ TEST(ClusterHealth, FollowsTheTargetOfAReplicatedMove) {
   EXPECT_FALSE(is_moving(shard));
 }
 
+TEST(ClusterHealth, AMoveCopiesWhileItsTargetAlreadyLeads) {
+  const auto shard = text_proto<v1::ShardDescription>(R"(
+      node: 'n2' placement {mode: MODE_REPLICATED move {target: 'n2'}}
+      report {phase: PHASE_COPYING copied_bytes: 100 total_bytes: 900 bytes_per_second: 50})");
+  EXPECT_EQ(move_phase(shard), MovePhase::kCopying);
+  EXPECT_EQ(progress_of_move(shard).seconds_left(), 16u);
+}
+
+TEST(ClusterHealth, ExplainsADrainWhoseMoveWasStopped) {
+  auto cluster = text_proto<v1::ClusterStatusOk>(R"(
+      nodes {id: 'n1' draining: true} nodes {id: 'n2'}
+      shards {shard: 0 node: 'n1' placement {move {target: 'n2'}}}
+      shards {shard: 1 node: 'n2' placement {home: 'n1' move {target: 'n2'}}})");
+  EXPECT_EQ(drain_problem(cluster, cluster.nodes(0)), "");
+  cluster.mutable_shards(1)->mutable_placement()->clear_move();
+  EXPECT_EQ(drain_problem(cluster, cluster.nodes(0)),
+            "its drain has stopped for 1 shard, because the move of shard 1 was cancelled. Run "
+            "`segue node drain n1` to finish the drain, or `segue node drain n1 --cancel` to keep "
+            "the node");
+  cluster.mutable_shards(0)->mutable_placement()->clear_move();
+  cluster.mutable_shards(0)->mutable_placement()->set_move_failure("no space");
+  EXPECT_TRUE(drain_problem(cluster, cluster.nodes(0))
+                  .contains("2 shards, because the move of shard 0 was given up (no space)."));
+  cluster.mutable_nodes(0)->set_draining(false);
+  EXPECT_EQ(drain_problem(cluster, cluster.nodes(0)), "");
+}
+
 TEST(ClusterHealth, TakesTheKindOfAnAlarmFromTheNodeAndNotFromItsText) {
   const auto cluster = text_proto<v1::ClusterStatusOk>(R"(
       catalog_available: true
