@@ -66,7 +66,7 @@ Result<v1::ClusterStatusOk> shard_status(Admin& admin) {
   return fetch<v1::ClusterStatusOk>(admin, std::move(request), &v1::Reply::cluster_status_ok);
 }
 
-Result<std::vector<v1::PlannedMove>> change_cluster(Admin& admin, const v1::ClusterChange& change) {
+Result<v1::ClusterChangeOk> change_cluster(Admin& admin, const v1::ClusterChange& change) {
   v1::Request request;
   v1::ClusterChange& sent = *request.mutable_change_cluster() = change;
   // The router cannot parse invalid UTF-8. Escaping keeps valid ids intact and invalid ones
@@ -74,10 +74,7 @@ Result<std::vector<v1::PlannedMove>> change_cluster(Admin& admin, const v1::Clus
   for (auto* ids : {sent.mutable_drain(), sent.mutable_cancel_drain(), sent.mutable_remove()}) {
     for (std::string& id : *ids) id = printable(id);
   }
-  return fetch<std::vector<v1::PlannedMove>>(admin, std::move(request), [](const v1::Reply& reply) {
-    const auto& moves = reply.change_cluster_ok().moves();
-    return std::vector(moves.begin(), moves.end());
-  });
+  return fetch<v1::ClusterChangeOk>(admin, std::move(request), &v1::Reply::change_cluster_ok);
 }
 
 void add_node(v1::ClusterChange& change, const std::string& id, const std::string& endpoint) {

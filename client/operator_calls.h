@@ -45,7 +45,7 @@ Result<v1::ClusterStatusOk> shard_status(Admin& admin);
 ///
 /// Fails with PRECONDITION_FAILED if the change is unsafe, RESOURCE_ERROR if a target lacks disk
 /// space, and SHARD_UNAVAILABLE if a node to add, or a node of a new move, is down.
-Result<std::vector<v1::PlannedMove>> change_cluster(Admin& admin, const v1::ClusterChange& change);
+Result<v1::ClusterChangeOk> change_cluster(Admin& admin, const v1::ClusterChange& change);
 /// Adds the admission of a node, or the move of a shard, to `change`.
 void add_node(v1::ClusterChange& change, const std::string& id, const std::string& endpoint);
 void add_move(v1::ClusterChange& change, std::uint32_t shard, const std::string& target);

@@ -71,17 +71,13 @@ int ChangeCommand::run_with(Console& console, client::Connection& connection) {
     return report(console, action_, prepared.error());
   change_.set_dry_run(plan_);
   if (rate_) change_.set_bytes_per_second(*rate_);
-  auto moves = submit(console, admin, change_);
+  const auto plan = submit(console, admin, change_);
   console.end_progress();
-  if (!moves && console.stop_requested()) return kExitInterrupted;
-  if (!moves) return report(console, action_, moves.error());
-  moves_ = std::move(*moves);
-  if (!json_) console.write(change_text(change_, moves_));
+  if (!plan && console.stop_requested()) return kExitInterrupted;
+  if (!plan) return report(console, action_, plan.error());
+  moves_ = moves_of(*plan);
+  if (!json_) console.write(change_text(change_, *plan));
   console.flush();
-  for (const std::string& node : underfilled_nodes(*cluster, change_, moves_)) {
-    console.note("segue: note: node " + printable(node) +
-                 " has no disk space for more shards, or refuses publishes; see `segue status`");
-  }
   warn_of_quarantine(console, *cluster, change_.remove());
   if (!wait_) warn_of_quarantine(console, *cluster, change_.drain());
 
@@ -95,18 +91,18 @@ int ChangeCommand::run_with(Console& console, client::Connection& connection) {
   } else if (!change_.add().empty()) {
     code = follow(console, admin, std::chrono::steady_clock::now() + kNewNodeGrace);
   }
-  if (json_) console.write(change_json(change_, moves_, state(code)));
+  if (json_) console.write(change_json(change_, *plan, state(code)));
   return code;
 }
 
-client::Result<std::vector<v1::PlannedMove>> ChangeCommand::submit(
-    Console& console, client::Admin& admin, const v1::ClusterChange& change) {
+client::Result<v1::ClusterChangeOk> ChangeCommand::submit(Console& console, client::Admin& admin,
+                                                          const v1::ClusterChange& change) {
   while (true) {
-    auto moves = change_cluster(admin, change);
-    if (moves || !wait_ || !is_caused_by_outage(moves.error())) return moves;
-    show_progress(console, "waiting: " + printable(moves.error().text));
+    auto plan = change_cluster(admin, change);
+    if (plan || !wait_ || !is_caused_by_outage(plan.error())) return plan;
+    show_progress(console, "waiting: " + printable(plan.error().text));
     console.wait_readable(-1, kChangeRetryMs);
-    if (console.stop_requested()) return moves;
+    if (console.stop_requested()) return plan;
   }
 }
 

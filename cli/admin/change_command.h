@@ -36,8 +36,8 @@ class ChangeCommand : public SessionCommand {
 
  private:
   /// Sends `change`. With --wait, retries while a process that the change needs is down.
-  client::Result<std::vector<v1::PlannedMove>> submit(Console& console, client::Admin& admin,
-                                                      const v1::ClusterChange& change);
+  client::Result<v1::ClusterChangeOk> submit(Console& console, client::Admin& admin,
+                                             const v1::ClusterChange& change);
   /// Polls until the change has ended or `deadline` has passed, and returns an exit code. Outlasts
   /// restarts of any process.
   int follow(Console& console, client::Admin& admin,

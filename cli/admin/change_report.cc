@@ -2,15 +2,13 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cstdint>
-#include <map>
 
+#include "cli/admin/cluster_report.h"
 #include "cli/admin/move_progress.h"
 #include "cli/terminal/table_output.h"
 #include "common/json/objects/cluster_json.h"
 #include "common/json/writer/json_output.h"
-#include "common/monitoring/cluster_health.h"
 
 namespace segue::cli {
 
@@ -34,10 +32,21 @@ std::string moves_text(const std::vector<v1::PlannedMove>& moves) {
       seconds > 0 ? ", in about " + human_duration(seconds * 1000) : "", table.text());
 }
 
+std::string loads_text(const v1::ClusterChangeOk& plan) {
+  constexpr auto kRight = Table::Align::kRight;
+  Table table({{"NODE"}, {"LOAD BEFORE", kRight}, {"LOAD AFTER", kRight}});
+  for (const v1::PlannedLoad& load : plan.loads())
+    table.add({load.node(), load_text(load.before()), load_text(load.after())});
+  return table.text() + "\n";
+}
+
 }  // namespace
 
-std::string change_text(const v1::ClusterChange& change,
-                        const std::vector<v1::PlannedMove>& moves) {
+std::vector<v1::PlannedMove> moves_of(const v1::ClusterChangeOk& plan) {
+  return {plan.moves().begin(), plan.moves().end()};
+}
+
+std::string change_text(const v1::ClusterChange& change, const v1::ClusterChangeOk& plan) {
   std::string out;
   for (const v1::NodeMember& node : change.add())
     out += fmt::format("add node {} at {}\n", node.id(), node.endpoint());
@@ -50,42 +59,22 @@ std::string change_text(const v1::ClusterChange& change,
     out += fmt::format("remove node {}\n", printable(id));
   for (const std::uint32_t shard : change.cancel_move())
     out += fmt::format("cancel the move of shard {}\n", shard);
-  if (!moves.empty()) out += moves_text(moves);
-  if (!out.empty()) return out;
-  return change.rebalance() ? "Nothing to do for the nodes and shards.\n" : "Nothing to do.\n";
+  for (const v1::PlannedMove& move : change.move()) {
+    out += fmt::format("pin shard {0} to node {1}, until `segue shard release {0}`\n", move.shard(),
+                       move.target());
+  }
+  for (const std::uint32_t shard : change.release())
+    out += fmt::format("release shard {}\n", shard);
+  if (!plan.moves().empty()) out += moves_text(moves_of(plan));
+  if (out.empty())
+    out = change.rebalance() ? "Nothing to do for the nodes and shards.\n" : "Nothing to do.\n";
+  if (plan.loads().empty()) return out;
+  return out + (plan.moves().empty() ? "\n" : "") + loads_text(plan);
 }
 
-std::vector<std::string> underfilled_nodes(const v1::ClusterStatusOk& cluster,
-                                           const v1::ClusterChange& change,
-                                           const std::vector<v1::PlannedMove>& moves) {
-  // The moves do not show where new shards go.
-  if (!change.rebalance() || change.shard_count() > 0) return {};
-  std::map<std::string, std::int64_t> counts;
-  for (const v1::NodeDescription& node : cluster.nodes()) {
-    if (!node.draining() || std::ranges::count(change.cancel_drain(), node.id()) > 0)
-      counts[node.id()] = node.shards();
-  }
-  for (const v1::ShardDescription& shard : cluster.shards()) {
-    // Plans count homes, whereas nodes count the shards that they lead.
-    if (counts.contains(shard.node())) --counts[shard.node()];
-    if (counts.contains(home_of(shard))) ++counts[home_of(shard)];
-  }
-  for (const std::string& id : change.drain()) counts.erase(id);
-  for (const v1::PlannedMove& move : moves) {
-    if (counts.contains(move.source())) --counts[move.source()];
-    ++counts[move.target()];
-  }
-  std::int64_t most = 0;
-  for (const auto& [id, count] : counts) most = std::max(most, count);
-  std::vector<std::string> nodes;
-  for (const auto& [id, count] : counts) {
-    if (count + 1 < most) nodes.push_back(id);
-  }
-  return nodes;
-}
-
-std::string change_json(const v1::ClusterChange& change, const std::vector<v1::PlannedMove>& moves,
+std::string change_json(const v1::ClusterChange& change, const v1::ClusterChangeOk& plan,
                         std::string_view state) {
+  const std::vector<v1::PlannedMove> moves = moves_of(plan);
   JsonWriter json;
   json.begin_object().field("state", state).key("added").begin_array();
   for (const v1::NodeMember& node : change.add()) json.value(node.id());
@@ -95,7 +84,11 @@ std::string change_json(const v1::ClusterChange& change, const std::vector<v1::P
   json.array_field("removed", change.remove());
   json.array_field("cancelled_drains", change.cancel_drain());
   json.array_field("cancelled_moves", change.cancel_move());
+  json.key("pinned").begin_array();
+  for (const v1::PlannedMove& move : change.move()) json.value(move.shard());
+  json.end_array().array_field("released", change.release());
   json.key("moves").raw(json_array(moves, planned_move_json));
+  json.key("loads").raw(json_array(plan.loads(), planned_load_json));
   json.field("bytes", bytes_to_move(moves)).field("estimated_seconds", estimate_seconds(moves));
   return json.end_object().take() + "\n";
 }

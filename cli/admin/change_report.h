@@ -8,17 +8,15 @@
 
 namespace segue::cli {
 
-/// Lists the steps of `change`, with a table of its `moves` and an estimate of their duration.
-std::string change_text(const v1::ClusterChange& change, const std::vector<v1::PlannedMove>& moves);
+/// Lists the steps of `change`, with a table of the moves of its `plan`, an estimate of their
+/// duration, and the nodes' loads before and after them.
+std::string change_text(const v1::ClusterChange& change, const v1::ClusterChangeOk& plan);
 
 /// Returns the same information as one line of JSON. See docs/reference/cli.md for `state`.
-std::string change_json(const v1::ClusterChange& change, const std::vector<v1::PlannedMove>& moves,
+std::string change_json(const v1::ClusterChange& change, const v1::ClusterChangeOk& plan,
                         std::string_view state);
 
-/// Returns the nodes that a rebalance leaves more than one shard short of the fullest node. The
-/// planner does that only if they lack disk space. `cluster` is the state before the change.
-std::vector<std::string> underfilled_nodes(const v1::ClusterStatusOk& cluster,
-                                           const v1::ClusterChange& change,
-                                           const std::vector<v1::PlannedMove>& moves);
+/// Returns the moves of `plan`.
+std::vector<v1::PlannedMove> moves_of(const v1::ClusterChangeOk& plan);
 
 }  // namespace segue::cli

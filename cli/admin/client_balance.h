@@ -1,7 +1,5 @@
 #pragma once
 
-#include <cstdint>
-#include <map>
 #include <string>
 
 #include "cli/terminal/console.h"
@@ -10,13 +8,13 @@
 
 namespace segue::cli {
 
-/// Returns how many sessions should leave each busy router, by router id. It is empty if the
-/// sessions are spread well enough, or cannot move. Requires the statistics of all routers.
-std::map<std::string, std::uint32_t> surplus_sessions(const v1::ClusterStatusOk& cluster);
+/// Returns the paragraph of `segue status` that suggests a rebalance if that would move clients, or
+/// an empty string. Requires the statistics of all routers in `cluster`.
+std::string client_balance_hint(client::Connection& connection, const v1::ClusterStatusOk& cluster);
 
-/// Asks those sessions to reconnect, and waits for them. Repeats that a few times, because a client
-/// may arrive at another busy router. Prints what it does, or with `dry_run` would do, to standard
-/// error.
+/// Asks the clients of clients_to_move() to reconnect, and waits for them. Repeats that a few
+/// times, because a client may arrive at another busy router. Prints what it does, or with
+/// `dry_run` would do, to standard error.
 client::Status balance_clients(Console& console, client::Connection& connection, bool dry_run);
 
 }  // namespace segue::cli

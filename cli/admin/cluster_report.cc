@@ -12,8 +12,8 @@
 #include <string_view>
 #include <utility>
 
-#include "cli/admin/client_balance.h"
 #include "cli/terminal/table_output.h"
+#include "common/catalog/replica_sets.h"
 #include "common/json/objects/cluster_json.h"
 #include "common/json/writer/json_output.h"
 #include "common/monitoring/blocked_connections.h"
@@ -116,7 +116,18 @@ std::string router_state(const v1::RouterDescription& router) {
 
 std::string membership_state(const v1::ClusterStatusOk& cluster, const v1::NodeDescription& node) {
   if (!node.draining()) return "active";
+  if (!drain_problem(cluster, node).empty()) return "drain stopped";
   return is_drained(cluster, node) ? "drained" : "draining";
+}
+
+/// Returns a line for each node whose drain does not continue by itself.
+std::string stopped_drains(const v1::ClusterStatusOk& cluster) {
+  std::string out;
+  for (const v1::NodeDescription& node : cluster.nodes()) {
+    if (const std::string problem = drain_problem(cluster, node); !problem.empty())
+      out += fmt::format("\nNode {}: {}", printable(node.id()), printable(problem));
+  }
+  return out;
 }
 
 /// Returns the total size of the node's shards, or nullopt if one of them has no report.
@@ -164,6 +175,17 @@ std::string move_cell(const v1::ShardDescription& shard) {
   return cell;
 }
 
+/// Returns a line with the reason for each move that the cluster is making by itself.
+std::string automatic_moves(const v1::ClusterStatusOk& cluster) {
+  std::string out;
+  for (const v1::ShardDescription& shard : cluster.shards()) {
+    if (!has_automatic_move(shard.placement())) continue;
+    out += fmt::format("shard {} is moving automatically: {}\n", shard.shard(),
+                       printable(shard.placement().move_reason()));
+  }
+  return out;
+}
+
 std::string move_summary(const v1::ClusterStatusOk& cluster) {
   std::vector<std::uint32_t> moving;
   Progress progress;
@@ -172,36 +194,9 @@ std::string move_summary(const v1::ClusterStatusOk& cluster) {
     progress += progress_of_move(shard);
   }
   if (moving.empty()) return {};
-  return fmt::format("\nmoving {} ({}){}; see `segue shard list`\n",
-                     counted(moving.size(), "shard"), ranges(moving), progress_clause(progress));
-}
-
-std::string client_balance_hint(const v1::ClusterStatusOk& cluster) {
-  std::uint64_t surplus = 0;
-  for (const auto& [router, sessions] : surplus_sessions(cluster)) surplus += sessions;
-  if (surplus == 0 || !healthy(cluster)) return {};
-  return fmt::format(
-      "\nThe clients are uneven. Run `segue rebalance --apply` to move {} to other routers.\n",
-      counted(surplus, "native client"));
-}
-
-/// Suggests a rebalance if some node is the home of two shards more than another. Suggests nothing
-/// while shards are moving, or while `segue rebalance` would fail because a node is down.
-std::string rebalance_hint(const v1::ClusterStatusOk& cluster) {
-  if (!healthy(cluster) || std::ranges::any_of(cluster.shards(), is_moving)) return {};
-  std::multimap<std::ptrdiff_t, std::string> nodes;  // by their number of shards
-  for (const v1::NodeDescription& node : cluster.nodes()) {
-    if (node.draining()) continue;
-    nodes.emplace(std::ranges::count(cluster.shards(), node.id(), home_of), node.id());
-  }
-  if (nodes.empty()) return {};
-  const auto& [fewest, emptiest] = *nodes.begin();
-  const auto& [most, fullest] = *nodes.rbegin();
-  if (most - fewest < 2) return {};
-  return fmt::format(
-      "\nThe shards are uneven: {} has {} and {} has {}. Run `segue rebalance --apply` to spread "
-      "the load.\n",
-      printable(fullest), most, printable(emptiest), fewest);
+  return fmt::format("\nmoving {} ({}){}; see `segue shard list`\n{}",
+                     counted(moving.size(), "shard"), ranges(moving), progress_clause(progress),
+                     automatic_moves(cluster));
 }
 
 /// Returns a line for each process that declares have recently waited for, slowest first.
@@ -232,35 +227,32 @@ std::string shard_state(const v1::ShardDescription& shard) {
   return is_under_replicated(shard) ? "DEGRADED" : "up";
 }
 
-std::vector<std::string> basic_cells(const v1::ClusterStatusOk&,
-                                     const v1::ShardDescription& shard) {
-  return {std::to_string(shard.shard()), node_cell(shard.node()), shard_state(shard),
-          grouped(shard.queues())};
-}
-
-std::vector<std::string> cells_with_replicas(const v1::ClusterStatusOk& cluster,
-                                             const v1::ShardDescription& shard) {
-  std::vector<std::string> row = basic_cells(cluster, shard);
-  row.push_back(node_cell(home_of(shard)));
-  row.push_back(fmt::format("{}", fmt::join(in_sync_nodes(shard), ",")));
-  row.push_back(lag_cell(cluster, shard));
-  return row;
-}
-
 /// Returns a table with a row per shard. `moves` adds the sizes and the progress of moves.
 Table shard_table(const v1::ClusterStatusOk& cluster, bool moves) {
   constexpr auto kRight = Table::Align::kRight;
-  std::vector<Table::Column> columns{{"SHARD", kRight}, {"NODE"}, {"STATE"}, {"QUEUES", kRight}};
-  auto* cells = basic_cells;
-  if (std::ranges::any_of(cluster.shards(), has_replicas)) {
-    columns[1] = {"LEADER"};
-    columns.insert(columns.end(), {{"HOME"}, {"IN SYNC"}, {"LAG"}});
-    cells = cells_with_replicas;
-  }
+  const bool is_replicated = std::ranges::any_of(cluster.shards(), has_replicas);
+  const bool has_pins =
+      std::ranges::any_of(cluster.shards(), is_pinned, &v1::ShardDescription::placement);
+  std::vector<Table::Column> columns{
+      {"SHARD", kRight}, {is_replicated ? "LEADER" : "NODE"}, {"STATE"}, {"QUEUES", kRight}};
+  if (is_replicated) columns.insert(columns.end(), {{"HOME"}, {"IN SYNC"}, {"LAG"}});
+  columns.push_back({"LOAD", kRight});
+  if (is_replicated) columns.push_back({"FOLLOWER LOAD", kRight});
+  if (has_pins) columns.push_back({"PINNED"});
   if (moves) columns.insert(columns.end(), {{"SIZE", kRight}, {"MOVE"}});
   Table table(std::move(columns));
   for (const v1::ShardDescription& shard : cluster.shards()) {
-    std::vector<std::string> row = cells(cluster, shard);
+    std::vector<std::string> row{std::to_string(shard.shard()), node_cell(shard.node()),
+                                 shard_state(shard), grouped(shard.queues())};
+    if (is_replicated) {
+      row.push_back(node_cell(home_of(shard)));
+      row.push_back(fmt::format("{}", fmt::join(in_sync_nodes(shard), ",")));
+      row.push_back(lag_cell(cluster, shard));
+    }
+    row.push_back(shard.has_load() ? load_text(shard.load()) : "-");
+    if (is_replicated)
+      row.push_back(shard.has_follower_load() ? load_text(shard.follower_load()) : "-");
+    if (has_pins) row.emplace_back(is_pinned(shard.placement()) ? "yes" : "no");
     if (moves) {
       row.push_back(shard.has_report() ? human_bytes(shard.report().bytes()) : "-");
       row.push_back(move_cell(shard));
@@ -298,6 +290,7 @@ Table node_table(const v1::ClusterStatusOk& cluster) {
                {"QUEUES", kRight},
                {"READY", kRight},
                {"UNACKED", kRight},
+               {"LOAD", kRight},
                {"MEMORY", kRight},
                {"LIMIT", kRight},
                {"DISK FREE", kRight},
@@ -306,7 +299,7 @@ Table node_table(const v1::ClusterStatusOk& cluster) {
     const std::string silent = human_duration(node.silent_ms());
     if (!node.connected()) {
       table.add({node.id(), "DOWN for " + silent, grouped(node.shards()), "-", "-", "-", "-", "-",
-                 "-", "-"});
+                 "-", "-", "-"});
       continue;
     }
     std::string state = node.blocked_reason().empty() ? "up" : "BLOCKED";
@@ -314,9 +307,9 @@ Table node_table(const v1::ClusterStatusOk& cluster) {
     if (node.silent_ms() > cluster.link_heartbeat_ms()) state += ", silent for " + silent;
     table.add({node.id(), std::move(state), grouped(node.shards()), grouped(node.queues()),
                message_count(cluster, node, node.ready()),
-               message_count(cluster, node, node.unacked()), human_bytes(node.memory_bytes()),
-               human_bytes(node.memory_limit()), human_bytes(node.disk_free_bytes()),
-               human_duration(node.uptime_ms())});
+               message_count(cluster, node, node.unacked()), load_text(node.load()),
+               human_bytes(node.memory_bytes()), human_bytes(node.memory_limit()),
+               human_bytes(node.disk_free_bytes()), human_duration(node.uptime_ms())});
   }
   return table;
 }
@@ -493,7 +486,7 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
     if (alarm.kind == v1::ALARM_CATALOG_FULL || alarm.kind == v1::ALARM_ETCD_MEMBER)
       out += "\nWarning: " + alarm.reason;
   }
-  out += slow_declares(cluster) + blocked_shards(cluster);
+  out += stopped_drains(cluster) + slow_declares(cluster) + blocked_shards(cluster);
   if (!cluster.catalog_available() && !cluster.shards().empty() && cluster.shards(0).available()) {
     out +=
         "\nIf the catalog stays unavailable, check the router's log for "
@@ -528,6 +521,18 @@ std::string reasons(const v1::ClusterStatusOk& cluster) {
 }
 
 }  // namespace
+
+std::string load_text(double load) {
+  // Most shards have less than a hundredth, which must not look like nothing.
+  return fmt::format("{:.{}f}%", 100 * load, load >= 0.0005 && load < 0.0995 ? 1 : 0);
+}
+
+std::string filling_advice(const v1::ClusterStatusOk& cluster) {
+  return cluster.balances_automatically()
+             ? "the cluster will move shards there by itself, or at once if you run `segue "
+               "rebalance --apply`"
+             : "run `segue rebalance --apply` to move shards there";
+}
 
 MemberHealth member_health(const v1::ClusterStatusOk& cluster, const std::string& id) {
   std::string all;
@@ -575,6 +580,8 @@ std::string cluster_json(const v1::ClusterStatusOk& cluster) {
   json.field("catalog_index", cluster.catalog_index());
   json.field("catalog_leader", cluster.catalog_leader());
   json.field("catalog_available", cluster.catalog_available());
+  json.field("balances_automatically", cluster.balances_automatically());
+  json.field("balance_advice", cluster.balance_advice());
   json.key("blocked_connections").raw(blocked_sessions_json(cluster));
   write_alarms(json, alarms_of(cluster));
   json.key("routers").raw(json_array(cluster.routers(), router_json));
@@ -597,7 +604,8 @@ std::string cluster_text(const v1::ClusterStatusOk& cluster, bool shards) {
                      cluster.encrypted_links() ? ", links between members are encrypted" : "");
   out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
                      reasons(cluster));
-  out += move_summary(cluster) + rebalance_hint(cluster) + client_balance_hint(cluster);
+  out += move_summary(cluster);
+  if (!cluster.balance_advice().empty()) out += "\n" + printable(cluster.balance_advice()) + "\n";
   if (shards) out += "\n" + shard_table(cluster, false).text();
   return out;
 }
@@ -610,15 +618,18 @@ std::string nodes_text(const v1::ClusterStatusOk& cluster) {
                {"SHARDS", kRight},
                {"SIZE", kRight},
                {"DISK FREE", kRight},
+               {"LOAD", kRight},
                {"CATALOG"}});
   for (const v1::NodeDescription& node : cluster.nodes()) {
     const auto bytes = shard_bytes_on(cluster, node.id());
     table.add({node.id(), membership_state(cluster, node) + (node.connected() ? "" : ", DOWN"),
                node.endpoint(), grouped(node.shards()), bytes ? human_bytes(*bytes) : "-",
                node.connected() ? human_bytes(node.disk_free_bytes()) : "-",
+               node.connected() ? load_text(node.load()) : "-",
                node.id() == cluster.catalog_leader() ? "leader" : ""});
   }
-  return table.text() + move_summary(cluster);
+  const std::string stopped = stopped_drains(cluster);
+  return table.text() + (stopped.empty() ? "" : stopped + "\n") + move_summary(cluster);
 }
 
 std::string nodes_json(const v1::ClusterStatusOk& cluster) {
@@ -633,12 +644,12 @@ std::string shards_text(const v1::ClusterStatusOk& cluster) {
     if (empty) problem = kEmptyNodesProblem;
     if (!problem.empty()) shards[problem].push_back(shard.shard());
   }
-  std::string problems;
+  std::string notes = automatic_moves(cluster);
   for (const auto& [problem, numbers] : shards) {
-    problems += fmt::format("{} {}: {}\n", numbers.size() == 1 ? "shard" : "shards",
-                            ranges(numbers), printable(problem));
+    notes += fmt::format("{} {}: {}\n", numbers.size() == 1 ? "shard" : "shards", ranges(numbers),
+                         printable(problem));
   }
-  return shard_table(cluster, true).text() + (problems.empty() ? "" : "\n" + problems);
+  return shard_table(cluster, true).text() + (notes.empty() ? "" : "\n" + notes);
 }
 
 }  // namespace segue::cli

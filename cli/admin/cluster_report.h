@@ -16,6 +16,12 @@ struct MemberHealth {
 };
 MemberHealth member_health(const v1::ClusterStatusOk& cluster, const std::string& id);
 
+/// Formats a share of a node's time, such as "42%".
+std::string load_text(double load);
+
+/// Returns a clause that says how nodes without shards get some.
+std::string filling_advice(const v1::ClusterStatusOk& cluster);
+
 /// Formats the output of `segue status`. `shards` adds a row per shard.
 std::string cluster_text(const v1::ClusterStatusOk& cluster, bool shards);
 

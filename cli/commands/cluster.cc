@@ -61,6 +61,7 @@ class ClusterApply final : public ChangeCommand {
   client::Status compare(const v1::ClusterStatusOk& cluster) {
     if (config_.shards > cluster.shard_count()) change_.set_shard_count(config_.shards);
     change_.set_rebalance(true);
+    change_.set_keeps_placement(true);
     change_.set_automatic(is_automatic_);
     for (const NodeConfig& wanted : config_.nodes) {
       const v1::NodeDescription* node = find_node(cluster, wanted.id);
@@ -95,11 +96,12 @@ class ClusterApply final : public ChangeCommand {
 }  // namespace
 
 CommandEntry cluster_apply_command() {
-  return {"cluster apply", "add, rebalance and drain nodes to match a file",
+  return {"cluster apply", "add, fill and drain nodes to match a file",
           "Prints the difference between FILE and the running cluster. Then adds the new nodes "
-          "and shards, drains the nodes that FILE omits, and rebalances, all in one plan. Shards "
-          "are never removed. Drained nodes are removed at the end of --wait, or when the command "
-          "is repeated. Drains of nodes that "
+          "and shards, drains the nodes that FILE omits, and fills the added nodes, all in one "
+          "plan. Other shards move only off a node that has been overloaded for minutes, so a "
+          "deployment in a quiet hour keeps the placement. Shards are never removed. Drained nodes "
+          "are removed at the end of --wait, or when the command is repeated. Drains of nodes that "
           "FILE lists are cancelled; with --automatic, only those that this option has started.\n\n"
           "This command starts no processes and changes no other settings. Routers join and leave "
           "simply by starting and stopping.\n\n"

@@ -7,6 +7,7 @@
 #include "cli/connection/endpoint.h"
 #include "cli/terminal/exit_codes.h"
 #include "common/config/config_values.h"
+#include "common/monitoring/cluster_health.h"
 
 namespace segue::cli {
 
@@ -32,12 +33,21 @@ class NodeAdd final : public ChangeCommand {
     declare_json(options);
   }
 
-  client::Status prepare(const v1::ClusterStatusOk& /*cluster*/) override {
+  client::Status prepare(const v1::ClusterStatusOk& cluster) override {
     client::add_node(change_, id_, endpoint_);
+    if (find_node(cluster, id_) == nullptr) advice_ = filling_advice(cluster);
     return {};
   }
 
+  int run_with(Console& console, client::Connection& connection) override {
+    const int code = ChangeCommand::run_with(console, connection);
+    if (code == kExitOk && !json_ && !advice_.empty())
+      console.write("Node " + id_ + " has no shards yet; " + advice_ + ".\n");
+    return code;
+  }
+
  private:
+  std::string advice_;
   std::string id_;
   std::string endpoint_;
 };
@@ -105,20 +115,22 @@ std::vector<CommandEntry> node_commands() {
   return {
       {"node add", "add a node to the running cluster",
        "Start the node first, with a configuration file that lists it, or use --wait. A node "
-       "with another cluster's key or data is refused. The new node has no shards until you run "
-       "`segue rebalance --apply`, but a replicated cluster gives it follower replicas at once.\n\n"
+       "with another cluster's key or data is refused. The new node gets its shards from `segue "
+       "rebalance --apply`, or within minutes if the setting moves.automatic is on. A replicated "
+       "cluster gives it follower replicas at once.\n\n"
        "Example:\n"
        "  segue node add n4 tcp://10.0.0.4:7411 --wait\n",
        make_command<NodeAdd>},
-      {"node list", "list the nodes with their shard counts and sizes",
-       "STATE is active, draining or drained. A drained node can be removed.\n\n"
+      {"node list", "list the nodes with their shard counts, sizes and loads",
+       "STATE is active, draining, drain stopped or drained. A drained node can be removed. LOAD "
+       "is the share of about the last 15 seconds in which the node has been busy.\n\n"
        "Example:\n"
        "  segue node list --json\n",
        make_command<NodeList>},
       {"node drain", "move all shards off a node",
-       "The node receives no new shards. If it is the catalog leader, another node takes over. "
-       "Name all nodes that will leave in one command, so that no shard moves twice. The drain "
-       "continues if this command or any process is restarted.\n\n"
+       "The node receives no new shards, and its pinned shards are released. If it is the catalog "
+       "leader, another node takes over. Name all nodes that will leave in one command, so that no "
+       "shard moves twice. The drain continues if this command or any process is restarted.\n\n"
        "In a replicated cluster the node may be down, and the drain ends when it has no replicas. "
        "At least replication.factor nodes must stay active.\n\n"
        "Examples:\n"

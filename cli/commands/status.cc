@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "cli/admin/attention_report.h"
+#include "cli/admin/client_balance.h"
 #include "cli/admin/cluster_report.h"
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
@@ -25,6 +26,8 @@ constexpr const char* kStatusDescription =
     "restart a node.\n\n"
     "Also lists the ten queues that most need attention, with the cause, in all virtual hosts that "
     "you may see. They do not affect the exit code.\n\n"
+    "LOAD is the share of about the last 15 seconds in which a node has been busy. If the load is "
+    "uneven, a hint says what the cluster will do or what you can do.\n\n"
     "Counts come from each node's latest heartbeat (timeouts.link_heartbeat), and their age is "
     "shown if a heartbeat is overdue. Use `segue queue list` for current counts. A killed node is "
     "DOWN immediately; a machine or network failure is detected after two heartbeats.\n\n"
@@ -59,7 +62,8 @@ class StatusCommand final : public DiagnosticCommand {
           .raw(attention ? attention_json(attention->list_attention_ok()) : "null");
       console.write(json.end_object().take() + "\n");
     } else {
-      console.write(cluster_text(*cluster, shards_) + "\n" +
+      console.write(cluster_text(*cluster, shards_) + client_balance_hint(connection, *cluster) +
+                    "\n" +
                     (attention ? attention_text(attention->list_attention_ok())
                                : "Queues that need attention: unknown; try again in a moment\n"));
     }
@@ -92,7 +96,10 @@ class StatusCommand final : public DiagnosticCommand {
     request.mutable_cluster_status()->set_all_routers(true);
     auto pending = call_async(admin, std::move(request));
     auto detailed = shard_status(admin);
-    if (detailed) cluster.mutable_shards()->Swap(detailed->mutable_shards());
+    if (detailed) {
+      cluster.mutable_shards()->Swap(detailed->mutable_shards());
+      cluster.set_balance_advice(detailed->balance_advice());
+    }
     const client::Result<v1::Reply> all = pending.get();
     if (!all) return;
     for (v1::RouterDescription& router : *cluster.mutable_routers()) {

@@ -13,6 +13,7 @@
 #include <set>
 #include <sstream>
 
+#include "cli/admin/cluster_report.h"
 #include "cli/commands/commands.h"
 #include "cli/connection/endpoint.h"
 #include "cli/local_cluster/cluster_plan.h"
@@ -468,8 +469,8 @@ class UpCommand final : public Command {
   static void report_idle_nodes(Console& console, const v1::ClusterStatusOk& status) {
     const std::vector<std::string> idle = nodes_without_shards(status);
     if (idle.empty()) return;
-    console.note(fmt::format("segue: note: {}{} no shards; see `segue rebalance --dry-run`",
-                             fmt::join(idle, ", "), idle.size() == 1 ? " holds" : " hold"));
+    console.note(fmt::format("segue: note: {}{} no shards; {}", fmt::join(idle, ", "),
+                             idle.size() == 1 ? " holds" : " hold", filling_advice(status)));
   }
 
   // Returns the URL of a process's listener, or "". Only the log has the port if it was 0.

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "cli/admin/cluster_report.h"
 #include "cli/local_cluster/cluster_readiness.h"
 #include "client/operator_calls.h"
 #include "common/monitoring/cluster_health.h"
@@ -13,12 +14,11 @@ namespace segue::cli {
 
 namespace {
 
-bool are_connected(client::Admin& admin, const std::vector<std::string>& ids) {
-  const auto cluster = cluster_status(admin);
-  return cluster && std::ranges::all_of(ids, [&](const std::string& id) {
-           const v1::NodeDescription* node = find_node(*cluster, id);
-           return node != nullptr && node->connected();
-         });
+bool are_connected(const v1::ClusterStatusOk& cluster, const std::vector<std::string>& ids) {
+  return std::ranges::all_of(ids, [&](const std::string& id) {
+    const v1::NodeDescription* node = find_node(cluster, id);
+    return node != nullptr && node->connected();
+  });
 }
 
 }  // namespace
@@ -40,7 +40,8 @@ Status admit_nodes(Console& console, const ClusterConfig& config,
   for (const std::string& id : ids) client::add_node(change, id, config.find_node(id)->endpoint);
   const SystemClock clock;
   const TimePoint deadline = clock.now() + timeout;
-  while (!are_connected(admin, ids)) {
+  auto cluster = cluster_status(admin);
+  for (; !cluster || !are_connected(*cluster, ids); cluster = cluster_status(admin)) {
     if (console.stop_requested() || clock.now() >= deadline) return failed("not connected yet");
     console.wait_readable(-1, 50);
     // Retry while a new node or the catalog leader is still starting.
@@ -50,8 +51,7 @@ Status admit_nodes(Console& console, const ClusterConfig& config,
       return failed(added.error().to_string());
     }
   }
-  console.note(fmt::format("segue: added {}; run `segue rebalance --apply` to move shards there",
-                           fmt::join(ids, ", ")));
+  console.note(fmt::format("segue: added {}; {}", fmt::join(ids, ", "), filling_advice(*cluster)));
   return Status::ok();
 }
 

@@ -36,7 +36,9 @@ void write_members(JsonWriter& json, const Call& call, const v1::ClusterStatusOk
     json.key("nodes").raw(json_array(status.nodes(), describe));
     json.key("routers").raw(json_array(status.routers(), router_json));
   }
-  if (call.flag("shards")) json.key("shards").raw(json_array(status.shards(), shard_json));
+  if (!call.flag("shards")) return;
+  json.key("shards").raw(json_array(status.shards(), shard_json));
+  json.field("balance_advice", status.balance_advice());
 }
 
 Reply get_overview(Call& call) {
@@ -86,6 +88,7 @@ Reply get_overview(Call& call) {
   json.end_array();
   write_message_stats(json, totals.traffic());
   json.field("under_replicated_shards", under_replicated_shards(status).size());
+  json.field("balances_automatically", status.balances_automatically());
   write_alarms(json, alarms);
   write_members(json, call, status);
   return single(call, {}, [&](const AddRow& add) { return add("", json.end_object().take()); });

@@ -36,7 +36,7 @@ paths:
         - name: shards
           in: query
           schema: {type: boolean}
-          description: Adds `shards`, as of the same moment as the alarms.
+          description: Adds `shards` and `balance_advice`, as of the same moment as the alarms.
       responses:
         "200": {$ref: "#/components/responses/Overview"}
         default: {$ref: "#/components/responses/Error"}
@@ -1390,6 +1390,15 @@ paths:
       responses:
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
+  /shards/{shard}/pin:
+    parameters:
+      - {$ref: "#/components/parameters/shard"}
+    delete:
+      summary: Release a pinned shard
+      description: Moves nothing. A later rebalance or an automatic move may move the shard again.
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
   /moves:
     get:
       summary: List the shards that are moving or waiting to move
@@ -1399,6 +1408,7 @@ paths:
         default: {$ref: "#/components/responses/Error"}
     post:
       summary: Move a shard, or rebalance the cluster
+      description: A move pins its shard, also if the target already has it. A rebalance moves no pinned shard.
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Move"}}}}
       responses:
         "200": {$ref: "#/components/responses/Planned"}
@@ -1952,6 +1962,12 @@ components:
         nodes: {type: array, items: {$ref: "#/components/schemas/Node"}, description: "With members=true."}
         routers: {type: array, items: {$ref: "#/components/schemas/Router"}, description: "With members=true."}
         shards: {type: array, items: {$ref: "#/components/schemas/Shard"}, description: "With shards=true."}
+        balances_automatically: {type: boolean, description: "True if the cluster moves shards by itself."}
+        balance_advice:
+          type: string
+          description: >-
+            With shards=true. What is uneven, and what the cluster or the operator can do. Empty if there is no advice,
+            or without the tag `monitoring` or `administrator`.
     RightsList:
       type: array
       items:
@@ -1981,6 +1997,8 @@ components:
         draining: {type: boolean}
         being_drained: {type: boolean, description: "The same as draining."}
         drained: {type: boolean, description: "True once the drain is complete, so that the node can be removed."}
+        drain_problem: {type: string, description: "Why the node's drain has stopped, and how to finish it."}
+        load: {type: number, description: "The share of about the last 15 seconds in which it was busy, from 0 to 1."}
         os_pid: {type: string}
         catalog_leader: {type: boolean}
         zone: {type: string}
@@ -2043,6 +2061,9 @@ components:
         os_pid: {type: string}
         connections: {type: integer}
         unconfirmed: {type: integer}
+        message_rate:
+          type: number
+          description: The messages per second that the connections which the user may see publish and receive.
         uptime: {type: integer}
         mem_used: {type: integer}
         mem_limit: {type: integer}
@@ -2674,6 +2695,10 @@ components:
         problem: {type: string, description: "Why the shard is not served."}
         blocked_reason: {type: string}
         move_failure: {type: string}
+        move_reason: {type: string, description: "Why the cluster has queued the last move by itself, or empty."}
+        pinned: {type: boolean, description: "True if an operator has chosen its node, also during that move."}
+        load: {type: number, description: "Its part of its leader's load. Only for monitoring and administrators."}
+        follower_load: {type: number, description: "The highest such part among its followers."}
         available: {type: boolean}
         bytes: {type: integer, description: "Only for administrators."}
         move: {oneOf: [{type: "null"}, {$ref: "#/components/schemas/MoveProgress"}]}
@@ -2697,10 +2722,20 @@ components:
         source: {type: string}
         target: {type: string}
         bytes_per_second: {type: integer, description: "The rate limit, or 0."}
+    PlannedLoad:
+      type: object
+      properties:
+        node: {type: string}
+        before: {type: number, description: "The measured load, from 0 to 1."}
+        after: {type: number, description: "The estimate for the time after the moves."}
     Planned:
       type: object
       properties:
         moves: {type: array, items: {$ref: "#/components/schemas/PlannedMove"}}
+        loads:
+          type: array
+          description: One entry for each running node. Empty while the cluster has almost no traffic.
+          items: {$ref: "#/components/schemas/PlannedLoad"}
     History:
       description: Points and events are in time order. An interval without a sample has no point.
       type: object

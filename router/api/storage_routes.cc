@@ -48,8 +48,10 @@ Reply post_move(Call& call) {
     return bad_request("specify either shard and target, or rebalance");
   }
   SEGUE_ASSIGN_OR_RETURN(reply, call.session.request(request));
-  const std::string moves = json_array(reply.change_cluster_ok().moves(), planned_move_json);
-  return ok(JsonWriter().begin_object().key("moves").raw(moves).end_object());
+  const v1::ClusterChangeOk& plan = reply.change_cluster_ok();
+  JsonWriter json;
+  json.begin_object().key("moves").raw(json_array(plan.moves(), planned_move_json));
+  return ok(json.key("loads").raw(json_array(plan.loads(), planned_load_json)).end_object());
 }
 
 Reply put_shards(Call& call) {
@@ -69,6 +71,13 @@ Reply cancel_move(Call& call) {
   SEGUE_ASSIGN_OR_RETURN(shard, parse_number("the shard", call["shard"]));
   v1::Request request;
   request.mutable_change_cluster()->add_cancel_move(shard_number(shard));
+  return change(call, request);
+}
+
+Reply release_shard(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(shard, parse_number("the shard", call["shard"]));
+  v1::Request request;
+  request.mutable_change_cluster()->add_release(shard_number(shard));
   return change(call, request);
 }
 
@@ -130,6 +139,7 @@ Result<v1::ClusterStatusOk> shard_status(Call& call) {
 Routes storage_routes() {
   return {{"GET", "shards", list_shards<false>},
           {"PUT", "shards", put_shards},
+          {"DELETE", "shards/{shard}/pin", release_shard},
           {"GET", "moves", list_shards<true>},
           {"POST", "moves", post_move},
           {"DELETE", "moves/{shard}", cancel_move},

@@ -452,6 +452,7 @@ void SessionCore::log_opened(Session& session) {
 }
 
 void SessionCore::on_tick() {
+  sessions_.on_tick(time_.now);
   expire_tokens();
   std::erase_if(sessions_to_check_, [&](SessionId id) {
     Session& session = *sessions_.find(id);

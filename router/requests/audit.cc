@@ -146,10 +146,29 @@ std::string as_words(const google::protobuf::Message& message) {
   return fmt::format("{}", fmt::join(words, " "));
 }
 
+/// Describes a change of the cluster, such as "move and pin shard 0 to n2" or "drain n3".
+std::string change_words(v1::ClusterChange change) {
+  std::vector<std::string> parts;
+  for (const v1::PlannedMove& move : change.move())
+    parts.push_back(fmt::format("move and pin shard {} to {}", move.shard(), move.target()));
+  for (const std::uint32_t shard : change.release())
+    parts.push_back(fmt::format("release shard {}", shard));
+  if (change.rebalance())
+    parts.emplace_back(change.keeps_placement() ? "rebalance only where needed" : "rebalance");
+  if (change.interrupts_balancing()) parts.emplace_back("interrupt the automatic balancing");
+  change.clear_move();
+  change.clear_release();
+  change.clear_rebalance();
+  change.clear_keeps_placement();
+  change.clear_interrupts_balancing();
+  if (change.ByteSizeLong() > 0) parts.push_back(as_words(change));
+  return fmt::format("{}", fmt::join(parts, ", "));
+}
+
 /// Like audited_object(), but for the sentence in the event log, where it follows the verb.
 std::string event_object(const v1::Request& request) {
   if (request.has_queue_declare()) return request.queue_declare().name();
-  if (request.has_change_cluster()) return as_words(request.change_cluster());
+  if (request.has_change_cluster()) return change_words(request.change_cluster());
   if (request.has_collect_garbage())
     return enum_text(v1::CollectGarbage::Action_Name(request.collect_garbage().action()));
   if (const v1::NodeBackup& backup = request.node_backup(); request.has_node_backup()) {

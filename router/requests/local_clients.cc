@@ -102,7 +102,7 @@ v1::Reply LocalClients::answer(const v1::RouterQuery& query) {
       v1::RouterDescription& router = *reply.mutable_cluster_status_ok()->add_routers();
       report_.add_statistics(router);
       router.set_stalled_consumers(stalled_consumers(query));
-      router.set_movable_sessions(movable_sessions(query));
+      add_client_load(query, router);
       add_blocked_sessions(query, router);
       *router.mutable_memory_holders() = holders_in_long_wait(query);
       break;
@@ -158,6 +158,7 @@ v1::ListSessionsOk LocalClients::list_sessions(const v1::RouterQuery& query) con
     v1::SessionDescription& description = *page.add_sessions() = describe(*session);
     description.set_mechanism(session->identity().mechanism);
     description.set_movable(mover_.is_movable(*session));
+    description.set_message_rate(static_cast<float>(session->message_rate()));
     description.set_is_protected(!may_close(query, *session));
     description.set_container_id(session->identity().container_id);
     if (!request.mqtt_client().empty()) {
@@ -226,13 +227,20 @@ void LocalClients::add_blocked_sessions(const v1::RouterQuery& query,
   }
 }
 
-std::uint32_t LocalClients::movable_sessions(const v1::RouterQuery& query) const {
-  std::uint32_t count = 0;
+void LocalClients::add_client_load(const v1::RouterQuery& query,
+                                   v1::RouterDescription& router) const {
+  double rate = 0;
+  double movable_rate = 0;
   sessions_.for_each([&](const Session& session) {
-    count += session.identity().accepts_reconnect && shows(query, &session) &&
-             mover_.is_movable(session);
+    if (!shows(query, &session)) return;
+    const double own_rate = session.message_rate();
+    rate += own_rate;
+    if (!mover_.is_movable(session)) return;
+    movable_rate += own_rate;
+    router.set_movable_sessions(router.movable_sessions() + 1);
   });
-  return count;
+  router.set_message_rate(static_cast<float>(rate));
+  router.set_movable_message_rate(static_cast<float>(movable_rate));
 }
 
 std::uint64_t LocalClients::held_ms(const Consumer& consumer) const {

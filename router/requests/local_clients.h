@@ -57,7 +57,8 @@ class LocalClients {
   MemoryHolders memory_holders(const v1::RouterQuery& query, bool of_uploads) const;
   Status close(const v1::RouterQuery& query);
   void add_blocked_sessions(const v1::RouterQuery& query, v1::RouterDescription& router) const;
-  std::uint32_t movable_sessions(const v1::RouterQuery& query) const;
+  /// Sets the figures by which `segue rebalance` spreads the clients.
+  void add_client_load(const v1::RouterQuery& query, v1::RouterDescription& router) const;
 
   const std::uint64_t consumer_base_;
   const CatalogView& catalog_;

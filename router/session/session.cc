@@ -1,5 +1,8 @@
 #include "router/session/session.h"
 
+#include <algorithm>
+#include <chrono>
+
 namespace segue::router {
 
 Session::Session(Identity identity, PublishLedger::Options ledger,
@@ -27,6 +30,17 @@ v1::SessionDescription Session::describe() const {
   description.set_protocol_version(identity_.protocol_version);
   description.set_opened_ms(opened_ms_);
   return description;
+}
+
+double Session::message_rate() const {
+  // The first few messages of a new session would otherwise give a huge rate.
+  const double seconds =
+      std::max(1.0, std::chrono::duration<double>(time_.now - older_sample_.at).count());
+  return static_cast<double>(ledger_->published() + delivered_ - older_sample_.messages) / seconds;
+}
+
+void Session::sample_messages() {
+  older_sample_ = std::exchange(newer_sample_, {time_.now, ledger_->published() + delivered_});
 }
 
 void Session::check_sent(bool sent) {

@@ -121,6 +121,7 @@ class Session {
     open_ = true;
     opened_at_ = time_.now;
     opened_ms_ = time_.wall_ms;
+    older_sample_.at = newer_sample_.at = time_.now;
   }
   /// The exclusive queue that backs the pseudo-queue amq.reply-to for this session.
   struct ReplyQueue {
@@ -157,6 +158,10 @@ class Session {
   std::uint64_t reply_bytes() const { return reply_bodies_ == nullptr ? 0 : reply_bodies_->used(); }
   /// Returns the number of messages sent to the session's consumers and gets.
   std::uint64_t delivered() const { return delivered_; }
+  /// Returns the messages per second that the session has published and received since the last but
+  /// one sample_messages(), or since its login.
+  double message_rate() const;
+  void sample_messages();
   /// Returns when the client last settled a delivery, or was reported to have received one.
   TimePoint consumed_at() const { return consumed_at_; }
   void note_consumed() { consumed_at_ = time_.now; }
@@ -203,6 +208,11 @@ class Session {
   void send_close();
 
  private:
+  struct Sample {
+    TimePoint at;
+    std::uint64_t messages = 0;
+  };
+
   void end(Status reason, bool notify);
   void check_sent(bool sent);
   /// Returns `bodies`, which count in both accounts for as long as the output refers to them.
@@ -230,6 +240,8 @@ class Session {
   TimePoint opened_at_{};
   std::int64_t opened_ms_ = 0;
   std::uint64_t delivered_ = 0;
+  Sample older_sample_;
+  Sample newer_sample_;
   TimePoint consumed_at_{};
   Blockage blockage_;
   bool has_left_ = false;

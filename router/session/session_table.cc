@@ -125,6 +125,13 @@ void SessionTable::for_each(const std::function<void(Session&)>& visit) const {
   for (const auto& [id, session] : by_id_) visit(*session);
 }
 
+void SessionTable::on_tick(TimePoint now) {
+  constexpr std::chrono::seconds kSampleInterval{10};
+  if (now < next_sample_) return;
+  next_sample_ = now + kSampleInterval;
+  for (const auto& [id, session] : by_id_) session->sample_messages();
+}
+
 void SessionTable::set_idle(Session& session, std::uint64_t bytes) {
   SEGUE_CHECK(active_.erase(session.id()) == 1);
   idle_bytes_ += bytes;

@@ -65,6 +65,10 @@ class SessionTable {
   /// Requires that `visit` neither wakes a session nor calls set_idle().
   void for_each_active(const std::function<void(Session&)>& visit) const;
 
+  /// Samples the sessions' counters now and then, so that Session::message_rate() covers the last
+  /// 10 to 20 seconds and costs nothing for each message.
+  void on_tick(TimePoint now);
+
   /// Counts the large bodies in the output of all sessions, each buffer once.
   MemoryAccount& shared_bodies() { return shared_bodies_; }
 
@@ -89,6 +93,7 @@ class SessionTable {
   std::map<std::string, std::map<SessionId, std::shared_ptr<const void>>, std::less<>>
       channel_tokens_;
   Count count_;
+  TimePoint next_sample_{};
 };
 
 }  // namespace segue::router

@@ -30,7 +30,7 @@ class MovingShards : public Semantics, public ::testing::WithParamInterface<bool
     for (const auto& shard : before.shards()) {
       client::add_move(change, shard.shard(), shard.node() == "n1" ? "n2" : "n1");
     }
-    Result<std::vector<v1::PlannedMove>> started = std::vector<v1::PlannedMove>();
+    Result<v1::ClusterChangeOk> started = v1::ClusterChangeOk();
     ASSERT_TRUE(eventually([&] {
       return static_cast<bool>(started = change_cluster(admin(), change));
     })) << started.error().to_string();

@@ -1,5 +1,6 @@
 #include "common/json/objects/cluster_json.h"
 
+#include "common/catalog/replica_sets.h"
 #include "common/json/objects/object_json.h"
 #include "common/monitoring/cluster_health.h"
 #include "common/text/enum_text.h"
@@ -56,6 +57,7 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   json.field("shards", node.shards()).field("draining", node.draining());
   json.field("catalog_leader", node.id() == status.catalog_leader()).field("zone", node.zone());
   json.field("being_drained", node.draining()).field("drained", is_drained(status, node));
+  json.field("drain_problem", drain_problem(status, node));
   json.field("silent_ms", node.silent_ms()).field("down_reason", node.down_reason());
   if (!node.connected()) return json.end_object().take();
   json.field("os_pid", std::to_string(node.pid()));
@@ -69,7 +71,7 @@ std::string node_json(const v1::NodeDescription& node, const v1::ClusterStatusOk
   json.field("fd_total", node.capacity().descriptors()).field("rates_mode", "basic");
   // These describe the Erlang runtime, but rabbitmqadmin requires them.
   json.field("run_queue", 0).field("proc_total", 0).key("enabled_plugins").raw("[]");
-  json.field("wal_bytes", node.wal_bytes());
+  json.field("wal_bytes", node.wal_bytes()).field("load", double{node.load()});
   json.field("blocked_reason", node.blocked_reason()).field("quarantined", node.quarantined());
   json.field("etcd_problem", node.etcd_problem());
   json.array_field("unhealthy_etcd_members", node.unhealthy_etcd_members());
@@ -104,6 +106,7 @@ std::string router_json(const v1::RouterDescription& router) {
   if (router.pid() == 0) return json.end_object().take();
   json.field("os_pid", std::to_string(router.pid()));
   json.field("connections", router.sessions()).field("unconfirmed", router.unconfirmed());
+  json.field("message_rate", double{router.message_rate()});
   json.field("uptime", router.uptime_ms()).field("mem_used", router.memory_bytes());
   return json.field("mem_limit", router.memory_limit()).end_object().take();
 }
@@ -115,7 +118,10 @@ std::string shard_json(const v1::ShardDescription& shard) {
   json.field("available", shard.available()).field("queues", shard.queues());
   json.field("blocked_reason", shard.blocked_reason());
   json.field("move_failure", shard.placement().move_failure());
-  json.field("epoch", shard.placement().epoch());
+  json.field("move_reason", shard.placement().move_reason());
+  json.field("pinned", is_pinned(shard.placement())).field("epoch", shard.placement().epoch());
+  if (shard.has_load()) json.field("load", double{shard.load()});
+  if (shard.has_follower_load()) json.field("follower_load", double{shard.follower_load()});
   // During a move, the node's report is about the move.
   const bool is_reported = shard.problem().empty() && !shard.placement().has_move();
   json.field("problem", is_reported ? report.problem() : shard.problem());
@@ -135,6 +141,12 @@ std::string planned_move_json(const v1::PlannedMove& move) {
   json.begin_object().field("shard", move.shard()).field("source", move.source());
   json.field("target", move.target()).field("bytes", move.bytes());
   return json.field("bytes_per_second", move.bytes_per_second()).end_object().take();
+}
+
+std::string planned_load_json(const v1::PlannedLoad& load) {
+  JsonWriter json;
+  json.begin_object().field("node", load.node()).field("before", double{load.before()});
+  return json.field("after", double{load.after()}).end_object().take();
 }
 
 std::string segments_json(const v1::ListSegmentsOk& page) {

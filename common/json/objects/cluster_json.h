@@ -18,6 +18,7 @@ std::string router_json(const v1::RouterDescription& router);
 void write_alarms(JsonWriter& json, const std::vector<Alarm>& alarms);
 std::string shard_json(const v1::ShardDescription& shard);
 std::string planned_move_json(const v1::PlannedMove& move);
+std::string planned_load_json(const v1::PlannedLoad& load);
 std::string segments_json(const v1::ListSegmentsOk& page);
 std::string garbage_json(const v1::GarbageDescription& gc);
 

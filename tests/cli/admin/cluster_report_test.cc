@@ -35,23 +35,36 @@ bool has(const std::string& text, const std::string& part) {
   return text.find(part) != std::string::npos;
 }
 
-TEST(ClusterText, SuggestsARebalanceOnlyIfOneWouldHelp) {
+TEST(ClusterText, GivesOnlyThePlannersAdvice) {
   v1::ClusterStatusOk uneven = cluster();
+  for (v1::ShardDescription& shard : *uneven.mutable_shards()) shard.set_node("n1");
   EXPECT_FALSE(has(cluster_text(uneven, false), "rebalance"));
-  uneven.mutable_shards(4)->set_node("n1");
-  EXPECT_TRUE(has(cluster_text(uneven, false), "n1 has 5 and n2 has 3. Run `segue rebalance"));
+  uneven.set_balance_advice("Node n2 has no shards.");
+  EXPECT_TRUE(cluster_text(uneven, false).ends_with("\n\nNode n2 has no shards.\n"));
+}
 
-  v1::ClusterStatusOk failed_over = uneven;
-  failed_over.mutable_shards(4)->mutable_placement()->set_home("n2");
-  v1::ClusterStatusOk moving = uneven;
-  moving.mutable_shards(4)->mutable_placement()->mutable_move()->set_target("n2");
-  v1::ClusterStatusOk draining = uneven;
-  draining.mutable_nodes(1)->set_draining(true);
-  v1::ClusterStatusOk down = uneven;
-  down.mutable_nodes(1)->set_connected(false);
-  for (const v1::ClusterStatusOk& status : {failed_over, moving, draining, down}) {
-    EXPECT_FALSE(has(cluster_text(status, false), "rebalance")) << status.DebugString();
-  }
+TEST(ClusterText, ShowsLoadsPinsAndTheReasonOfAnAutomaticMove) {
+  v1::ClusterStatusOk busy = cluster();
+  EXPECT_FALSE(has(shards_text(busy), "PINNED"));
+  busy.mutable_nodes(0)->set_load(0.87F);
+  busy.mutable_shards(1)->set_load(0.004F);
+  busy.mutable_shards(1)->mutable_placement()->set_pinned(true);
+  v1::ShardPlacement& moving = *busy.mutable_shards(2)->mutable_placement();
+  moving.mutable_move()->set_target("n2");
+  moving.set_move_reason("n1 is busy");
+  for (const std::string& text : {cluster_text(busy, false), nodes_text(busy)})
+    EXPECT_TRUE(has(text, " 87%")) << text;
+  EXPECT_TRUE(has(shards_text(busy), " 0.4%  yes ")) << shards_text(busy);
+  for (const std::string& text : {cluster_text(busy, false), nodes_text(busy), shards_text(busy)})
+    EXPECT_TRUE(has(text, "\nshard 2 is moving automatically: n1 is busy\n")) << text;
+  moving.clear_move();
+  EXPECT_FALSE(has(shards_text(busy), "automatically"));
+}
+
+TEST(ClusterText, SaysWhoFillsAnEmptyNode) {
+  EXPECT_TRUE(filling_advice({}).starts_with("run `segue rebalance --apply`"));
+  EXPECT_TRUE(has(filling_advice(text_proto<v1::ClusterStatusOk>("balances_automatically: true")),
+                  "by itself"));
 }
 
 TEST(ClusterText, NamesAProcessThatDeclaresWaitedForUnderAnyLeader) {

@@ -185,3 +185,21 @@ def test_rebalance_spreads_the_clients_that_can_move(cluster, connection, balanc
         cluster.segue("rebalance", "--apply")
         assert max(sessions(cluster).values()) <= 1.3 * 20 and len(states) == 2
         assert "The clients are uneven" not in cluster.segue("status")
+
+
+def test_rebalance_spreads_busy_clients_although_the_counts_are_even(cluster, connection):
+    queue = connection.declare_queue("jobs").name
+    with contextlib.ExitStack() as stack:
+        busy = [stack.enter_context(segue.connect(endpoints(cluster), shuffle_routers=False)) for _ in range(3)]
+        for router in "r2", "r2", "r3":
+            stack.enter_context(segue.connect(cluster.endpoint(router)))
+
+        def is_uneven(clients):
+            for client in clients:
+                fill(client, queue, 2000)
+            return "Run `segue rebalance --apply` to move" in cluster.segue("status")
+
+        assert not is_uneven(busy[:1])  # One busy client would overload any other router too.
+        eventually(lambda: is_uneven(busy))
+        cluster.segue("rebalance", "--apply")
+        assert sessions(cluster)["r1"] < 3

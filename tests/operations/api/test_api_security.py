@@ -73,7 +73,7 @@ def test_permissions_are_those_of_clients(secured):
         ("PUT", "users/app", {"tags": "administrator"}), ("PUT", "vhosts/new", {}),
         ("PUT", "permissions/%2F/app", dict.fromkeys(("configure", "write", "read"), ".*")),
         ("PUT", "policies/%2F/p", {"pattern": "", "definition": {"max-length": 1}}),
-        ("POST", "moves", {"rebalance": True}), ("POST", "gc", {"action": "pause"}),
+        ("POST", "moves", {"rebalance": True}), ("DELETE", "shards/0/pin", None), ("POST", "gc", {"action": "pause"}),
     ]:
         assert secured.api(method, path, body, 401, login=APP).json["error"] == "not_authorised"
     secured.api("DELETE", "queues/%2F/app", login=APP)

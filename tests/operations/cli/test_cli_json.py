@@ -11,7 +11,7 @@ from openapi import COMPONENTS
 REFERENCE = (SOURCE / "docs/reference/cli.md").read_text()
 # These can change between two requests to an idle cluster.
 VOLATILE = {"rate", "uptime", "silent_ms", "mem_used", "disk_free", "head_age_ms", "consumer_capacity",
-            "consumer_utilisation", "idle_ms", "scrubbed_bytes", "last_scrub_ago_ms"}
+            "consumer_utilisation", "idle_ms", "scrubbed_bytes", "last_scrub_ago_ms", "load"}
 
 
 def documented(command):
