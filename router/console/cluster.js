@@ -3,16 +3,19 @@
 import {path, post, put, remove} from './api.js';
 import {act, input, openForm, select} from './dialog.js';
 import {h} from './dom.js';
-import {bytes, count, duration, percent, plural, rate, rateOf, sentence} from './format.js';
+import {bytes, count, duration, load, percent, plural, rate, rateOf, sentence} from './format.js';
 import {session} from './session.js';
 import {buttons, number, table, text} from './table.js';
 import {badge, banner, button, card, facts, header, loaded, meter, muted, nodeLink, rowButton}
   from './widgets.js';
 
+const LISTED_SHARDS = 10;
+
 export const nodeState = (node) => [
   node.running ? badge('running', 'good') : badge('down', 'bad'),
   node.catalog_leader && badge('catalog leader'),
-  node.draining && badge(node.drained ? 'drained' : 'draining', 'warn'),
+  node.drain_problem ? badge('drain stopped', 'bad', sentence(node.drain_problem))
+    : node.draining && badge(node.drained ? 'drained' : 'draining', 'warn'),
   node.blocked_reason && badge('blocked', 'bad', node.blocked_reason),
   node.quarantined > 0 && badge('damaged data', 'bad'),
   node.etcd_problem && badge('etcd problem', 'bad', node.etcd_problem),
@@ -21,10 +24,13 @@ export const nodeState = (node) => [
 
 function moveShard(nodes, shard) {
   const source = shard?.home ?? shard?.node;
-  const targets = nodes.filter((node) => node.running && node.name !== source);
+  // The shard's own node comes last. Choosing it only pins the shard.
+  const targets = nodes.filter((node) => node.running)
+    .sort((a, b) => (a.name === source) - (b.name === source));
   openForm({
     title: 'Move a shard',
-    text: 'The shard stays in service while it is copied, and pauses briefly at the end.',
+    text: 'The shard stays in service while it is copied, and pauses briefly at the end. ' +
+      'It is then pinned to that node, until it is released or the node is drained.',
     fields: [
       input('shard', 'Shard', {type: 'number', min: 0, required: true, value: shard?.shard}),
       select('target', 'To node', targets.map((node) => node.name)),
@@ -35,10 +41,15 @@ function moveShard(nodes, shard) {
     submit: async ({limit, ...move}) => {
       if (limit) move.bytes_per_second = Math.round(limit * 2 ** 20);
       const {moves} = await post('moves', move);
-      return `Shard ${move.shard} is ${moves.length ? 'moving to' : 'already on'} ${move.target}.`;
+      return `Shard ${move.shard} is ${moves.length ? 'moving to' : 'pinned to'} ${move.target}.`;
     },
   });
 }
+
+const releaseShard = ({shard}) => act(async () => {
+  await remove(path`shards/${shard}/pin`);
+  return `Released shard ${shard}.`;
+});
 
 const addShards = (count) => openForm({
   title: 'Add shards',
@@ -52,13 +63,22 @@ const addShards = (count) => openForm({
   },
 });
 
+const PLANNED_LOAD_COLUMNS = [
+  text('Node', ({node}) => h('strong', node)),
+  number('Load before', ({before}) => load(before)),
+  number('Load after', ({after}) => load(after)),
+];
+
 async function rebalance() {
-  const {moves} = await post('moves', {rebalance: true, dry_run: true});
-  if (!moves.length) return 'The cluster is already balanced.';
+  const {moves, loads} = await post('moves', {rebalance: true, dry_run: true});
+  if (!moves.length) return 'No move would improve the balance.';
   const total = moves.reduce((sum, move) => sum + move.bytes, 0);
   openForm({
     title: 'Rebalance the cluster?',
-    text: `This moves ${plural(moves.length, 'shard')} and copies about ${bytes(total)}.`,
+    text: [
+      h('p', `This moves ${plural(moves.length, 'shard')} and copies about ${bytes(total)}.`),
+      loads.length > 0 && table(PLANNED_LOAD_COLUMNS, loads, ({node}) => node),
+    ],
     action: 'Rebalance',
     submit: async () =>
       `Started ${plural((await post('moves', {rebalance: true})).moves.length, 'move')}.`,
@@ -86,10 +106,11 @@ function shardCell(shard, node, nodes) {
     : shard.under_replicated ? ['degraded', 'under-replicated']
     : [shard.queues > 0 && 'used', plural(shard.queues, 'queue')];
   const size = shard.available && shard.bytes != null ? `, ${bytes(shard.bytes)}` : '';
+  const busy = shard.load == null ? '' : `, load ${load(shard.load)}`;
   return h('li.shard', {
     key: shard.shard,
     class: [style, session.admin && 'movable'].filter(Boolean).join(' '),
-    title: `Shard ${shard.shard}: ${state}${size}`,
+    title: `Shard ${shard.shard}: ${state}${size}${busy}${shard.pinned ? ', pinned' : ''}`,
     // A shortcut for the mouse. A tab stop on each shard would make the page hard to cross.
     onclick: session.admin ? () => moveShard(nodes, shard) : null,
   }, move && h('i', {style: {height: percent(move.copied_bytes, move.total_bytes)}}),
@@ -110,6 +131,7 @@ function nodeCard(node, nodes, shards) {
       ['Endpoint', node.endpoint],
       node.zone && ['Zone', node.zone],
       replicas.length > 0 && ['Replicas in sync', `${count(inSync)} of ${count(replicas.length)}`],
+      ['Load', load(node.load)],
       ['Queues', count(node.queues)],
       ['Ready messages', count(node.messages_ready)],
       ['Publish rate', rate(rateOf(node, 'publish'))],
@@ -126,6 +148,7 @@ const left = ({bytes_left: size, seconds_left: seconds}) =>
 const moveColumns = () => [
   text('Shard', (shard) => h('strong', shard.shard)),
   text('Route', ({node, move}) => `${node} → ${move.target}`),
+  text('Reason', ({move_reason: reason}) => reason && [badge('automatic'), sentence(reason)]),
   text('Phase', ({move}) => [badge(move.phase.replace('_', ' '), 'info'), move.problem]),
   text('Progress', ({move}) => meter('Copied', move.copied_bytes, move.total_bytes, 'wide')),
   number('Copied', ({move}) => `${bytes(move.copied_bytes)} of ${bytes(move.total_bytes)}`),
@@ -167,6 +190,27 @@ function replicaTable(shards) {
     card('Replicas', null, table(REPLICA_COLUMNS, rows, (shard) => shard.shard));
 }
 
+const loadColumns = (isReplicated) => [
+  text('Shard', (shard) => h('strong', shard.shard)),
+  text('Node', (shard) => shard.node),
+  text('Placement', (shard) => shard.pinned && badge('pinned')),
+  number('Queues', (shard) => count(shard.queues)),
+  number('Load', (shard) => load(shard.load)),
+  isReplicated && number('Follower load', (shard) => load(shard.follower_load)),
+  session.admin && buttons((shard) =>
+    shard.pinned && rowButton('Release', `shard ${shard.shard}`, () => releaseShard(shard))),
+];
+
+/** Shows the planner's advice, the busiest shards and all pinned ones. */
+function balanceCard({shards, balance_advice: advice, balances_automatically: isAutomatic}) {
+  const rows = shards.toSorted((a, b) => (b.load ?? 0) - (a.load ?? 0))
+    .filter((shard, rank) => shard.pinned || (rank < LISTED_SHARDS && shard.load > 0));
+  return card('Balance', badge(isAutomatic ? 'automatic' : 'manual', null, 'moves.automatic'),
+    advice && h('div.body', h('p', advice)),
+    rows.length ? table(loadColumns(Boolean(shards[0].replicas)), rows, (shard) => shard.shard)
+      : h('div.body', muted('No shard has a measured load or is pinned.')));
+}
+
 function map(nodes, shards) {
   const moving = shards.filter((shard) => shard.move);
   const key = (style, label) => h('li', h('i.shard', {class: style}), label);
@@ -174,6 +218,8 @@ function map(nodes, shards) {
     shards.filter((shard) => shard.move_failure && !shard.move).map((shard) =>
       banner('warn', `The last move of shard ${shard.shard} failed.`,
         sentence(shard.move_failure))),
+    nodes.filter((node) => node.drain_problem).map((node) =>
+      banner('warn', `Node ${node.name}:`, node.drain_problem)),
     h('ul.legend', key('used', 'Shard with queues'), key('', 'Empty'), key('leaving', 'Leaving'),
       key('arriving', 'Arriving'), shards[0]?.replicas && key('degraded', 'Under-replicated'),
       key('bad', 'Unavailable or blocked')),
@@ -191,6 +237,7 @@ const ROUTER_COLUMNS = [
   ]),
   text('Endpoint', (router) => router.endpoint),
   number('Connections', (router) => count(router.connections)),
+  number('Messages', (router) => rate(router.message_rate)),
   number('Memory', (router) => bytes(router.mem_used)),
   number('Uptime', (router) => duration(router.uptime)),
 ];
@@ -232,6 +279,7 @@ export function clusterPage(scope) {
         button('Rebalance', () => act(rebalance)),
       ]),
     loaded({data: shards, error: session.overview.error}, () => map(nodes, shards)),
+    shards && balanceCard(session.overview.data),
     shards && replicaTable(shards),
     card('Routers', null,
       loaded(session.overview, () => table(ROUTER_COLUMNS, routers, (router) => router.name))),

@@ -12,6 +12,8 @@ export const compact = known((value) =>
   value.toLocaleString('en-US', {notation: 'compact', maximumSignificantDigits: 3}));
 export const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
 export const percent = (part, total) => `${total ? Math.min(100, (100 * part) / total) : 0}%`;
+/** Formats a share of a node's time. Most shards have less than a hundredth. */
+export const load = known((value) => `${digits(100 * value, value < 0.1 ? 1 : 0)}%`);
 export const clock = (ms) => new Date(ms).toLocaleTimeString('en-GB');
 export const dateTime = (ms) => `${new Date(ms).toLocaleDateString('sv')} ${clock(ms)}`;
 

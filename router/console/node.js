@@ -5,7 +5,7 @@ import {RESOURCES, historyCharts} from './charts.js';
 import {nodeState} from './cluster.js';
 import {act, openForm} from './dialog.js';
 import {h} from './dom.js';
-import {bytes, count, duration, plural} from './format.js';
+import {bytes, count, duration, load, plural} from './format.js';
 import {nodeQueues} from './queues.js';
 import {LiveSamples} from './samples.js';
 import {session, totalsInterval} from './session.js';
@@ -26,7 +26,8 @@ const drain = (url, node) => openForm({
 
 const cancelDrain = (url, node) => act(async () => {
   await remove(`${url}/draining`);
-  return `Node ${node.name} is active again. Rebalance the cluster to give it shards.`;
+  return `Node ${node.name} is active again. ${session.overview.data?.balances_automatically
+    ? 'The cluster will give it shards.' : 'Rebalance the cluster to give it shards.'}`;
 });
 
 export function nodePage(scope, name) {
@@ -46,6 +47,7 @@ export function nodePage(scope, name) {
     loaded(poll, (node) => [
       h('dl.tiles',
         tile('Shards', count(node.shards), node.running && plural(node.queues, 'queue')),
+        tile('Load', load(node.load)),
         tile('Memory', bytes(node.mem_used), node.mem_limit > 0 && `of ${bytes(node.mem_limit)}`),
         tile('Free disk', bytes(node.disk_free)),
         tile('Uptime', duration(node.uptime))),

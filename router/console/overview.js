@@ -4,7 +4,7 @@ import {ATTENTION_PAGE, attentionTable, pollAttention} from './attention.js';
 import {historyCharts} from './charts.js';
 import {nodeState} from './cluster.js';
 import {h} from './dom.js';
-import {bytes, count, duration, plural, rate, rateOf, sentence} from './format.js';
+import {bytes, count, duration, load, plural, rate, rateOf, sentence} from './format.js';
 import {hasRole, session} from './session.js';
 import {number, table, text} from './table.js';
 import {badge, banner, card, header, loaded, meter, nodeLink, tile} from './widgets.js';
@@ -46,6 +46,7 @@ const NODE_COLUMNS = [
   number('Ready', (node) => count(node.messages_ready)),
   number('Publish', (node) => rate(rateOf(node, 'publish'))),
   number('Deliver', (node) => rate(rateOf(node, 'deliver_get'))),
+  number('Load', (node) => [load(node.load), node.running && meter('Load', node.load, 1)]),
   number('Memory', (node) => [
     bytes(node.mem_used),
     node.mem_limit > 0 && meter('Memory', node.mem_used, node.mem_limit, node.mem_alarm && 'bad'),

@@ -571,10 +571,26 @@ def test_a_shard_move_shows_its_progress(cluster, console):
     console.gone(".shards .shard.arriving")
     move("")
     console.after_refresh(f"section[aria-label={target}] .shard.used", str(queue["shard"]))
+    console.after_refresh("section[aria-label=Balance] .badge", "pinned")
+    console.click("Release")
+    console.gone("section[aria-label=Balance] .badge", "pinned")
+    assert not any(shard["pinned"] for shard in cluster.get("shards"))
+
+
+def test_the_cluster_page_shows_the_loads_and_the_advice(cluster, console):
+    cluster.segue("node", "drain", "n2", "--wait")
+    cluster.segue("node", "drain", "n2", "--cancel")
+    cluster.spawn("bench", "--size", "64KiB", "--rate", 100, "--consumers", 1, "--for", "5m")
+    eventually(lambda: cluster.api("POST", "moves", {"rebalance": True, "dry_run": True}).json["loads"])
+    eventually(lambda: cluster.get("overview?shards=true")["balance_advice"])
+    console.open("cluster")
+    console.after_refresh("section[aria-label=Balance] p", "segue rebalance")
+    console.find(".facts", "%", scope=console.card("n1"))
     console.click("Rebalance")
     console.find("dialog", "This moves")
+    console.find("dialog th", "Load after")
     console.submit()
-    eventually(lambda: [node["shards"] for node in cluster.get("nodes")] == [4, 4])
+    eventually(lambda: cluster.get("nodes/n2")["shards"] > 0)
 
 
 def test_replicas_show_a_failover(driver, make_cluster):
