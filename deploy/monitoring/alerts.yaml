@@ -70,6 +70,14 @@ groups:
           summary: "{{ $labels.member }} has a much slower {{ $labels.cause }} than its peers. Repair or replace it."
           runbook_url: docs/how-to/respond-to-alerts.md#segueslownode
 
+      - alert: SegueNodeOverloaded
+        expr: avg_over_time(segue_node_load_ratio[10m]) > 0.8
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} has been over 80 % busy for half an hour. `segue status` says what helps."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguenodeoverloaded
+
       - alert: SegueSlowDeclares
         expr: max by (job, process) (max_over_time(segue_node_declare_wait_seconds[2m])) > 2
         for: 5m
@@ -280,7 +288,6 @@ groups:
         expr: >-
           segue_node_moves{direction="out"} > 0
           and ignoring (direction) changes(segue_node_move_remaining_bytes[30m]) == 0
-          unless ignoring (direction) segue_node_etcd_reachable
         for: 30m
         labels: {severity: warning}
         annotations:

@@ -209,6 +209,7 @@ definitions:
 
 # Further sections of cluster.yaml; deploy/cluster.example.yaml lists the keys. A change restarts the pods.
 # If the setup Job refuses them, `kubectl logs job/RELEASE-setup` shows the reason.
+# For example, `moves: {automatic: off}` stops a cluster with replicas from balancing itself.
 config:
   logging:
     format: json

@@ -470,3 +470,11 @@ def test_the_ingress_follows_the_path_prefix(render, config, path):
     objects = render(ingress={"enabled": True, "host": "example.com", "tlsSecret": "tls"}, config=config)
     ingress = next(item for name, item in objects.items() if name.startswith("Ingress/"))
     assert ingress["spec"]["rules"][0]["http"]["paths"][0]["path"] == path
+
+
+@pytest.mark.parametrize("value", ["off", False, "10m"])
+def test_automatic_moves_can_be_set(render, job, value):
+    objects = render(config={"moves": {"automatic": value}})
+    assert configuration(objects)["moves"] == {"automatic": value}
+    result = job.run(objects)
+    assert result.returncode == 0, result.stderr

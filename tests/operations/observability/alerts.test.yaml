@@ -137,6 +137,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'segue_node_load_ratio{member="n1"}', values: 0.95x14 0.5 0.95x20}
+      - {series: 'segue_node_load_ratio{member="n2"}', values: 1x19 0.4x15}
+    alert_rule_test:
+      - {alertname: SegueNodeOverloaded, eval_time: 29m}
+      - alertname: SegueNodeOverloaded
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: n1 has been over 80 % busy for half an hour. `segue status` says what helps.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguenodeoverloaded
+
+  - interval: 1m
+    input_series:
       - {series: 'segue_node_declare_wait_seconds{member="n1", process="r2"}', values: 0 40 0 40 40 0 40 40}
       - {series: 'segue_node_declare_wait_seconds{member="n1", process="n2"}', values: 0 9 0x5}
     alert_rule_test:
@@ -515,9 +529,7 @@ tests:
       - {series: 'segue_node_move_remaining_bytes{member="n1"}', values: 0x35}
       - {series: 'segue_node_moves{member="n2", direction="out"}', values: 1x35}
       - {series: 'segue_node_move_remaining_bytes{member="n2"}', values: 9e9-1e8x35}
-      - {series: 'segue_node_moves{member="n3", direction="out"}', values: 1x35}
-      - {series: 'segue_node_move_remaining_bytes{member="n3"}', values: 0x35}
-      - {series: 'segue_node_etcd_reachable{member="n3"}', values: 1x35}
+      - {series: 'segue_node_etcd_reachable{member="n1"}', values: 1x35}
     alert_rule_test:
       - {alertname: SegueMoveStalled, eval_time: 29m}
       - alertname: SegueMoveStalled
