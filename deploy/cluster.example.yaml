@@ -205,6 +205,11 @@ moves:
   # Copy rate of a shard move, unless the command specifies --rate. 0 means no limit.
   # Unit: bytes. From 0 to 1TiB. Default: 32MiB.
   bytes_per_second: 32MiB
+  # Whether the cluster moves shards by itself, to relieve a busy node or to fill an added one: 'on'
+  # or 'off'. A duration from 1s to 1d means 'on', and sets how long an overload must last instead
+  # of 5m. The default is 'on' if the shards have replicas, and 'off' otherwise.
+  # Unit: text. Default: see above.
+  # automatic: on
 
 replication:
   # Number of replicas of each shard, including the leader. More than 1 requires etcd.endpoints, and

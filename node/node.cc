@@ -9,6 +9,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/config/automatic_moves.h"
 #include "common/process/machine.h"
 #include "common/zmq/cluster_protocol.h"
 #include "node/base/memory_shares.h"
@@ -256,6 +257,7 @@ Status Node::load_catalog() {
 }
 
 void Node::assemble() {
+  load_.set_period(automatic_moves(environment_.config).period);
   create_placement();
   const auto end_transfers = [this](ShardId shard) {
     placement_->end_transfers(shard);
@@ -272,20 +274,22 @@ void Node::assemble() {
       self_.id, self_.data_dir, MemoryShares{self_.memory_limit}.history_bytes(),
       environment_.files, *opened_.disk, environment_.clock, environment_.log);
   dispatch_ = std::make_unique<PeerDispatch>(PeerDispatch::Parts{
-      memory_, *catalog_, *placement_, *replicator_, *history_, links_, fences_});
+      memory_, *catalog_, *placement_, *replicator_, *history_, links_, fences_, load_});
   links_.set_handler(*dispatch_);
   links_.count_bodies_in(memory_.account());
   links_.set_catalog(catalog_->position(), clock_.now());
   connect_dead_letters();
   reactor_ = std::make_unique<Reactor>(
       Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, *placement_, *replicator_,
-                     *history_, links_, fences_.cluster_clock(), clock_, environment_.log},
+                     *history_, load_, platform_, links_, fences_.cluster_clock(), clock_,
+                     environment_.log},
       environment_.config.timeouts.shutdown);
 }
 
 void Node::set_limits(const ClusterConfig& config) {
   memory_.set_free_disk_limit(config.storage.free_disk_limit);
   placement_->context().options.free_disk_limit = config.storage.free_disk_limit;
+  load_.set_period(automatic_moves(config).period);
   configure_replication(config);
 }
 

@@ -71,6 +71,7 @@ class Node {
   PlacementController& placement() { return *placement_; }
   Replicator& replicator() { return *replicator_; }
   const LinkServer& links() const { return links_; }
+  const LoadMeter& load() const { return load_; }
 
   /// Returns the options for a link from this node, without the target's id and endpoint.
   NodeLink::Options outgoing_link() const;
@@ -105,6 +106,7 @@ class Node {
   LinkServer links_;
   MemoryDataCenter memory_;
   FenceKeeper fences_;
+  LoadMeter load_;
   storage::OpenedDisk opened_;
   CatalogStart catalog_start_;
   bool recovering_ = false;

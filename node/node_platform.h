@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/config/config.h"
+#include "common/process/process_load.h"
 #include "common/zmq/node_link.h"
 #include "node/base/peer/link_server.h"
 #include "node/cluster/replication/record_store.h"
@@ -38,6 +39,8 @@ class NodePlatform {
   virtual Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) = 0;
   /// Returns a client of the etcd cluster in `config`. Its results wake the event loop.
   virtual std::unique_ptr<RecordStore> open_record_store(const ClusterConfig& config) = 0;
+  /// Returns how busy the process has been since the previous call.
+  virtual ProcessLoad take_load() = 0;
 };
 
 }  // namespace segue::node

@@ -131,6 +131,7 @@ class NodeProcessImpl final : public NodeProcess, private NodePlatform {
                                         const Replay& replay) override;
   Result<PackedEntries> peek_catalog(const std::string& path) override;
   Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) override;
+  ProcessLoad take_load() override { return loop_.take_load(); }
 
   Status open_data(const StartupPolicy& policy);
   Status recover_data(bool accept_loss);

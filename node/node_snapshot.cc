@@ -221,6 +221,14 @@ void NodeSnapshot::write_cluster(metrics::Report& report) const {
   report.gauge("segue_node_shards", "Shards that the node serves, or knows to be unavailable.")
       .add(serving, {{"state", "serving"}})
       .add(unavailable, {{"state", "unavailable"}});
+  report.gauge("segue_node_load_ratio", "The share of the time in which the node is busy.")
+      .add(load_);
+  report.gauge("segue_shard_load_ratio", "The part of that load which a shard causes.");
+  for (const v1::NodeLoad::Shard& shard : shard_loads_.shards()) {
+    report.add(static_cast<double>(shard.recent_work() * shard_loads_.recent_cost()),
+               {{"shard", std::to_string(shard.shard())},
+                {"role", shard.leads() ? "leader" : "follower"}});
+  }
   report.gauge("segue_node_moves", "Shard moves that are queued or running.")
       .add(shards_.outgoing, {{"direction", "out"}})
       .add(shards_.incoming, {{"direction", "in"}});

@@ -57,6 +57,8 @@ class NodeSnapshot final : public metrics::Snapshot {
   const std::uint64_t free_disk_limit_;
   const HostStatistics host_;
   const PlacementController::Statistics shards_;
+  const double load_ = node_.load().recent_load();
+  const v1::NodeLoad shard_loads_ = node_.load().describe();
   const bool leads_catalog_;
   const bool catalog_is_current_;
   std::map<std::string, Duration> declare_waits_;

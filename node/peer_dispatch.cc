@@ -167,16 +167,28 @@ void PeerDispatch::on_queue_request(PeerId peer, const v1::QueueRequest& request
   } else if (request.has_raise_fences()) {
     parts_.fences.on_report(request.raise_fences(), reply);
   } else if (request.has_report_shards()) {
-    *reply.mutable_shard_reports() = parts_.placement.report();
-    for (v1::ReplicaReport& report : parts_.replicator.reports()) {
-      *reply.mutable_shard_reports()->add_replicas() = std::move(report);
-    }
+    *reply.mutable_shard_reports() = report_shards();
   } else if (const Status status =
                  parts_.replicator.override_placement(request.override_placement());
              !status) {
     *reply.mutable_error() = status_error(status);
   }
   parts_.output.queue_reply(peer, std::move(reply), {});
+}
+
+v1::ShardReports PeerDispatch::report_shards() {
+  v1::ShardReports reports = parts_.placement.report();
+  for (v1::ReplicaReport& report : parts_.replicator.reports())
+    *reports.add_replicas() = std::move(report);
+  reports.set_backs_up(parts_.memory.backs_up());
+  *reports.mutable_load() = parts_.load.describe();
+  auto& shards = *reports.mutable_load()->mutable_shards();
+  const auto busiest = std::max_element(shards.begin(), shards.end(), [](auto& one, auto& other) {
+    return std::pair(one.leads(), one.recent_work()) <
+           std::pair(other.leads(), other.recent_work());
+  });
+  if (busiest != shards.end()) parts_.memory.find_busiest_queue(*busiest);
+  return reports;
 }
 
 void PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {

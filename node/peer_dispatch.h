@@ -26,6 +26,7 @@ class PeerDispatch final : public PeerHandler {
     NodeHistory& history;
     PeerOutput& output;
     FenceKeeper& fences;
+    const LoadMeter& load;
   };
 
   /// The objects in `parts` must outlive this object.
@@ -44,6 +45,7 @@ class PeerDispatch final : public PeerHandler {
   void on_consumer_command(PeerId peer, const v1::ConsumerCommand& command);
   void on_router_resumed(PeerId peer, const v1::ConsumerCommands& commands);
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
+  v1::ShardReports report_shards();
   void on_catalog_request(PeerId peer, const v1::CatalogRequest& request);
   /// Returns the id and version of `peer` if it is a node, and otherwise null.
   const PeerIdentity* find_node(PeerId peer) const;

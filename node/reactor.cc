@@ -124,7 +124,17 @@ void Reactor::tick() {
   if (parts_.catalog.was_removed() && !stopping_) stop();
   const DeclareWaits::Progress progress = parts_.catalog.progress();
   catalog_is_slow_ = progress.committed < std::exchange(proposed_at_tick_, progress.proposed);
+  sample_load();
   report_state();
+}
+
+void Reactor::sample_load() {
+  if (load_sampled_at_ && now_ < *load_sampled_at_ + parts_.load.sample_interval()) return;
+  const ProcessLoad process = parts_.platform.take_load();
+  std::vector<LoadMeter::ShardSample> work = parts_.memory.take_work();
+  // Discard the first reading, because it includes the replay of the log.
+  if (const auto previous = std::exchange(load_sampled_at_, now_))
+    parts_.load.add({now_ - *previous, process.share, process.cpu_quota, std::move(work)});
 }
 
 void Reactor::sample_declare_waits() {
@@ -139,6 +149,7 @@ void Reactor::report_state() {
   v1::NodeState state = parts_.memory.state();
   state.set_uptime_ms(static_cast<std::uint64_t>(
       std::chrono::duration_cast<std::chrono::milliseconds>(now_ - started_).count()));
+  state.set_load(static_cast<float>(parts_.load.recent_load()));
   static const unsigned kProcessors = std::thread::hardware_concurrency();
   state.mutable_capacity()->set_processors(kProcessors);
   state.mutable_capacity()->set_descriptors(descriptors_for_connections(/*reserved=*/0));

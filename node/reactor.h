@@ -1,15 +1,18 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "common/base/clock.h"
 #include "common/base/cluster_clock.h"
 #include "common/process/logging.h"
+#include "node/base/load_meter.h"
 #include "node/base/peer/link_server.h"
 #include "node/catalog/node_catalog.h"
 #include "node/cluster/history/node_history.h"
 #include "node/cluster/placement/placement_controller.h"
 #include "node/cluster/replication/replicator.h"
+#include "node/node_platform.h"
 #include "node/queues/traffic_meter.h"
 #include "node/shards/dead_letter/dead_letter_links.h"
 #include "node/shards/host/memory_data_center.h"
@@ -29,6 +32,8 @@ class Reactor {
     PlacementController& placement;
     Replicator& replicator;
     NodeHistory& history;
+    LoadMeter& load;
+    NodePlatform& platform;
     LinkServer& links;
     ClusterClock& cluster_clock;
     const Clock& clock;
@@ -73,6 +78,7 @@ class Reactor {
   bool read_frames();
   void tick();
   void sample_declare_waits();
+  void sample_load();
   void drain();
   /// Updates the node state reported to peers.
   void report_state();
@@ -86,6 +92,7 @@ class Reactor {
   TimePoint now_;
   TimePoint started_;
   TimePoint next_tick_{};
+  std::optional<TimePoint> load_sampled_at_;
   bool catalog_committed_ = false;  // the effects of a catalog change take another iteration
   bool reported_blocked_ = false;
   TimePoint alarm_began_{};  // valid while `reported_blocked_`

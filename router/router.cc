@@ -119,8 +119,10 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
         lists(lookup, node_requests, usage, sessions, budget),
         report(config, router_id, catalog, leaders, catalog_leader, nodes, publish, memory,
                sessions, time),
-        cluster(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
-                topology, report),
+        balancer(config, router_id,
+                 {catalog, nodes, node_requests, catalog_requests, report, time, log}),
+        cluster(balancer, sessions, catalog.state(), nodes, node_requests, probes, topology,
+                report),
         mover(router_id, config.timeouts.shutdown, catalog, delivery, time),
         local_clients(incarnation, catalog, sessions, delivery, memory, publish.stats(), report,
                       mover, time),
@@ -287,6 +289,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   GetRequests gets;
   ListRequests lists;
   ClusterReport report;
+  ClusterBalancer balancer;
   ClusterRequests cluster;
   SessionMover mover;
   LocalClients local_clients;
@@ -336,6 +339,7 @@ void Router::set_limits(const ClusterConfig& config) {
   components_->core.set_options(core_options(config, components_->shares));
   components_->server.set_max_message_bytes(config.limits.max_message_bytes);
   components_->wire_config.limits = config.limits;
+  components_->report.set_automatic_moves(automatic_moves(config));
 }
 
 std::size_t Router::share_descriptors(std::size_t descriptors) {
@@ -538,6 +542,7 @@ void Router::on_tick() {
   components_->peers.on_tick();
   components_->fences.on_tick();
   components_->history.on_tick();
+  components_->balancer.on_tick([this] { return components_->history.is_recorder(); });
   components_->explainer.on_tick();
   components_->attention.on_tick();
   components_->requests.on_tick();

@@ -31,6 +31,23 @@ inline const std::string& preferred_leader(const v1::ShardPlacement& placement) 
   return placement.has_move() ? placement.move().target() : placement.home();
 }
 
+/// Returns true if the move of `placement` was queued by the cluster itself.
+inline bool has_automatic_move(const v1::ShardPlacement& placement) {
+  return placement.has_move() && !placement.move_reason().empty();
+}
+
+/// Returns true if the shard is pinned, or will be when its move ends.
+inline bool is_pinned(const v1::ShardPlacement& placement) {
+  return placement.has_move() ? placement.move().pins() : placement.pinned();
+}
+
+/// Removes the move from `placement`, and keeps what the move has decided.
+inline void finish_move(v1::ShardPlacement& placement) {
+  placement.set_pinned(placement.move().pins());
+  *placement.mutable_kept_replicas() = placement.move().replicas();
+  placement.clear_move();
+}
+
 /// Returns the replica on `node`, or null.
 inline const v1::ReplicaSet::Replica* find_replica(const v1::ReplicaSet& set,
                                                    std::string_view node) {

@@ -82,6 +82,7 @@ struct GcConfig {
 struct MovesConfig {
   // The rate limit of a move whose request specifies none. 0 means no limit.
   std::uint64_t bytes_per_second = 32ull << 20;
+  std::string automatic;  // see parse_automatic_moves()
 };
 
 /// How nodes reach the etcd cluster that stores the placement of replicated shards.

@@ -3,6 +3,7 @@
 #include <map>
 
 #include "common/config/config_reader.h"
+#include "common/config/automatic_moves.h"
 #include "common/config/config_values.h"
 #include "common/config/listeners.h"
 #include "common/text/number_format.h"
@@ -272,6 +273,8 @@ void check_combinations(const ConfigReader& reader, const ClusterConfig& config,
   check_certificate(reader, config, problems);
   check_path_prefix(reader, config.http.path_prefix, problems);
   check_oauth(reader, config.oauth, problems);
+  if (const auto moves = parse_automatic_moves(config.moves.automatic); !moves)
+    problems.add(reader.position("moves.automatic"), "moves.automatic", moves.status().message());
 }
 
 }  // namespace segue

@@ -165,6 +165,11 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"moves.bytes_per_second", kSize, false, "32MiB", 0, kTiB, "",
      "Copy rate of a shard move, unless the command specifies --rate. 0 means no limit.",
      SEGUE_FIELD(moves.bytes_per_second)},
+    {"moves.automatic", kText, false, "", kNone, kNone, "",
+     "Whether the cluster moves shards by itself, to relieve a busy node or to fill an added one: "
+     "'on' or 'off'. A duration from 1s to 1d means 'on', and sets how long an overload must last "
+     "instead of 5m. The default is 'on' if the shards have replicas, and 'off' otherwise.",
+     SEGUE_FIELD(moves.automatic)},
 
     {"replication.factor", kCount, false, "", 1, 7, "",
      "Number of replicas of each shard, including the leader. More than 1 requires etcd.endpoints, "

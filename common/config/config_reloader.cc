@@ -19,6 +19,7 @@ namespace {
 
 constexpr auto kReloadedKeys = std::to_array<std::string_view>({
     "storage.free_disk_limit",
+    "moves.automatic",
     "limits.max_message_bytes",
     "limits.max_unconfirmed",
     "limits.publish_credit_bytes",

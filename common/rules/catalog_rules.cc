@@ -12,6 +12,7 @@
 #include "common/names/mqtt_names.h"
 #include "common/proto_helpers/error_cause.h"
 #include "common/routing/exchange_router.h"
+#include "common/rules/balance_rules.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/member_rules.h"
 #include "common/rules/partition_rules.h"
@@ -399,7 +400,7 @@ Status CatalogRules::dispatch(const CatalogState& state, const v1::CatalogOperat
     case v1::CatalogOperation::kSwapPlacement:
       return decide_swap_placement(state, operation.swap_placement(), decision);
     case v1::CatalogOperation::kChangeCluster:
-      return decide_change_cluster(state, operation.change_cluster(), refusing_, decision);
+      return change_cluster(state, operation.change_cluster(), decision);
     case v1::CatalogOperation::kRouterGone:
       return remove_gone_router(state, operation.router_gone(), decision.changes);
     case v1::CatalogOperation::kPartition:
@@ -412,6 +413,16 @@ Status CatalogRules::dispatch(const CatalogState& state, const v1::CatalogOperat
   }
   return Status(Code::kNotImplemented,
                 "unknown catalog operation; check that all processes run the same version");
+}
+
+Status CatalogRules::change_cluster(const CatalogState& state, const v1::ChangeClusterOp& operation,
+                                    CatalogDecision& decision) {
+  // The round's reports may be older than the operator's change, or than a backup that it
+  // announces.
+  if (operation.is_automatic() && is_just_after(operator_change_ms_, operation)) return {};
+  if (!operation.is_automatic() && !operation.change().dry_run())
+    operator_change_ms_ = operation.now_ms();
+  return decide_change_cluster(state, operation, refusing_, decision);
 }
 
 Status CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQueueOp& operation,

@@ -52,6 +52,8 @@ class CatalogRules {
   /// Adds the changes of `operation` to `decision`, or returns an error and adds none.
   Status dispatch(const CatalogState& state, const v1::CatalogOperation& operation,
                   CatalogDecision& decision);
+  Status change_cluster(const CatalogState& state, const v1::ChangeClusterOp& operation,
+                        CatalogDecision& decision);
   Status declare_queue(const CatalogState& state, const v1::DeclareQueueOp& operation,
                        const v1::SessionOwner& asker, CatalogDecision& decision);
   static Status redeclare(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted,
@@ -61,6 +63,8 @@ class CatalogRules {
   /// From the latest operation of a client. A node's request for a resize has no list of its own,
   /// but usually follows a declare or a policy that had one.
   RefusingNodes refusing_;
+  /// When an operator last asked to change the cluster, in Unix milliseconds.
+  std::int64_t operator_change_ms_ = 0;
 };
 
 /// Returns PRECONDITION_FAILED if the operation's tables and arrays are nested so deeply that a

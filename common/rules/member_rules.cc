@@ -41,30 +41,13 @@ Status add_member(MemberMap& members, const v1::NodeMember& node) {
   replace_endpoint(added, node.endpoint());
   added.set_id(node.id());
   added.set_state(v1::NodeMember::STATE_ACTIVE);
+  added.set_awaits_shards(true);
   if (members.size() <= kMaxMemberRecords) return {};
   return Status(
       Code::kResourceError,
       fmt::format(
           "the cluster has used {} node ids, which is the maximum; reuse the id of a removed node",
           kMaxMemberRecords));
-}
-
-/// Describes the work that keeps `node` in the cluster, or returns an empty string.
-std::string remaining_duty(const CatalogState& state, const std::string& node) {
-  const auto replicas = std::ranges::count_if(state.placements(), [&](const auto& record) {
-    return find_replica(record.replica_set(), node) != nullptr;
-  });
-  if (replicas > 0) return "has " + counted(static_cast<std::uint64_t>(replicas), "replica");
-  const auto owned = std::ranges::count_if(state.placements(), [&](const auto& record) {
-    return record.node() == node || record.home() == node;
-  });
-  if (owned > 0) return "owns " + counted(static_cast<std::uint64_t>(owned), "shard");
-  for (const v1::ShardPlacement& record : state.placements()) {
-    if (record.move().target() == node || record.previous_node() == node) {
-      return fmt::format("takes part in the move of shard {}", record.shard());
-    }
-  }
-  return state.leader().id() == node ? "leads the catalog" : "";
 }
 
 Status remove_member(const CatalogState& state, MemberMap& members, const std::string& node) {
@@ -118,6 +101,23 @@ Status check_is_member(const MemberMap& members, const std::string& node) {
                             quoted_name(node)));
 }
 
+std::string remaining_duty(const CatalogState& state, const std::string& node) {
+  const auto replicas = std::ranges::count_if(state.placements(), [&](const auto& record) {
+    return find_replica(record.replica_set(), node) != nullptr;
+  });
+  if (replicas > 0) return "has " + counted(static_cast<std::uint64_t>(replicas), "replica");
+  const auto owned = std::ranges::count_if(state.placements(), [&](const auto& record) {
+    return record.node() == node || record.home() == node;
+  });
+  if (owned > 0) return "owns " + counted(static_cast<std::uint64_t>(owned), "shard");
+  for (const v1::ShardPlacement& record : state.placements()) {
+    if (record.move().target() == node || record.previous_node() == node) {
+      return fmt::format("takes part in the move of shard {}", record.shard());
+    }
+  }
+  return state.leader().id() == node ? "leads the catalog" : "";
+}
+
 Status router_is_connected(const std::string& router) {
   return Status(Code::kPreconditionFailed,
                 fmt::format("router {} is still connected to the cluster; stop it instead",
@@ -142,6 +142,8 @@ Result<MemberMap> members_after(const CatalogState& state, const v1::ClusterChan
   for (const v1::NodeMember& node : change.add()) SEGUE_RETURN_IF_ERROR(add_member(members, node));
   for (const std::string& node : change.cancel_drain()) {
     SEGUE_RETURN_IF_ERROR(check_is_member(members, node));
+    if (members[node].state() == v1::NodeMember::STATE_DRAINING)
+      members[node].set_awaits_shards(true);
     members[node].set_state(v1::NodeMember::STATE_ACTIVE);
     members[node].set_drained_automatically(false);
   }
@@ -151,6 +153,7 @@ Result<MemberMap> members_after(const CatalogState& state, const v1::ClusterChan
     if (member.state() == v1::NodeMember::STATE_ACTIVE || !change.automatic())
       member.set_drained_automatically(change.automatic());
     member.set_state(v1::NodeMember::STATE_DRAINING);
+    member.set_awaits_shards(false);
   }
   SEGUE_RETURN_IF_ERROR(check_room_for_replicas(state, members));
   if (std::ranges::any_of(members, is_active_member)) return members;

@@ -28,4 +28,7 @@ Status router_is_connected(const std::string& router);
 Status remove_gone_router(const CatalogState& state, const v1::RouterGoneOp& gone,
                           std::vector<v1::CatalogChange>& changes);
 
+/// Describes the work that keeps `node` in the cluster, or returns an empty string.
+std::string remaining_duty(const CatalogState& state, const std::string& node);
+
 }  // namespace segue

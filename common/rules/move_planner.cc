@@ -1,163 +1,270 @@
 #include "common/rules/move_planner.h"
 
 #include <algorithm>
-#include <optional>
+#include <ranges>
+#include <set>
+#include <tuple>
+#include <utility>
 
 namespace segue {
 namespace {
 
-// Backlogs come and go, so a node counts as overloaded only if it exceeds the average by a quarter
-// plus this many bytes.
-constexpr std::uint64_t kToleratedExcessBytes = 64ull << 20;
-// An exchange may copy at most this many bytes for each byte of imbalance that it removes.
-constexpr std::uint64_t kMaxExchangeCost = 4;
+// A node needs no relief up to this multiple of the mean load.
+constexpr double kEvenLoad = 1.05;
+// The moves for one node must together lower its load by this share.
+constexpr double kMinRelief = 0.05;
+// A shard counts as idle if it causes less than this share of a node's load.
+constexpr double kNegligibleLoad = 0.01;
+// A copy must gain this many times as much as a handover, and more for each kCopyCostBytes.
+constexpr double kCopyCost = 4;
+constexpr double kCopyCostBytes = 256 << 20;
+constexpr double kCatalogCost = 8;
+// The planner runs on an event loop. With this limit it takes about 0.1 s at most.
+constexpr std::int64_t kMaxCandidates = 1'000'000;
+constexpr std::size_t kMaxDetours = 16;
+
+// No move that is a matter of choice fills a disk beyond this share.
+constexpr double kFullShare = 0.7;
+// Backlogs come and go, so a node may exceed its share of the data by a quarter plus this amount.
+constexpr double kToleratedExcessBytes = 64 << 20;
+constexpr std::uint64_t kNegligibleBytes = 1 << 20;
 
 }  // namespace
 
-MovePlanner::MovePlanner(std::vector<Shard> shards,
-                         const std::map<std::string, std::uint64_t>& available_bytes,
-                         const std::vector<ShardId>& exclusive_queue_shards)
-    : shards_(std::move(shards)) {
-  for (const ShardId shard : exclusive_queue_shards) exclusive_queue_shards_.insert(shard.value);
-  for (const auto& [node, bytes] : available_bytes) loads_[node].available_bytes = bytes;
-  for (std::uint32_t shard = 0; shard < shards_.size(); ++shard) add_load(shard);
-}
-
-void MovePlanner::avoid(const std::string& node) {
-  if (const auto found = loads_.find(node); found != loads_.end()) found->second.is_avoided = true;
-}
-
-void MovePlanner::add_load(std::uint32_t shard) {
-  const Shard& planned = shards_[shard];
-  const auto found = loads_.find(planned.destination);
-  if (found == loads_.end()) return;
-  found->second.shards.emplace(planned.bytes, shard);
-  found->second.bytes += planned.bytes;
-  if (!planned.is_stored_on(planned.destination)) found->second.incoming_bytes += planned.bytes;
-}
-
-void MovePlanner::remove_load(std::uint32_t shard) {
-  const Shard& planned = shards_[shard];
-  const auto found = loads_.find(planned.destination);
-  if (found == loads_.end()) return;
-  found->second.shards.erase({planned.bytes, shard});
-  found->second.bytes -= planned.bytes;
-  if (!planned.is_stored_on(planned.destination)) found->second.incoming_bytes -= planned.bytes;
-}
-
-std::uint64_t MovePlanner::room_on(const std::string& node) const {
-  const auto found = loads_.find(node);
-  if (found == loads_.end()) return 0;
-  const Load& load = found->second;
-  return load.available_bytes - std::min(load.available_bytes, load.incoming_bytes);
-}
-
-bool MovePlanner::fits(std::uint32_t shard, const std::string& node) const {
-  const Shard& planned = shards_[shard];
-  return planned.is_stored_on(node) || node == planned.destination || planned.bytes < room_on(node);
-}
-
-void MovePlanner::assign(std::uint32_t shard, const std::string& node) {
-  remove_load(shard);
-  shards_[shard].destination = node;
-  add_load(shard);
-}
-
-const MovePlanner::Entry* MovePlanner::emptiest_for(std::uint32_t shard) const {
-  const Entry* best = nullptr;
-  for (const Entry& node : loads_) {
-    const bool emptier =
-        best == nullptr || node.second.rank_as_target() < best->second.rank_as_target();
-    if (emptier && fits(shard, node.first)) best = &node;
+MovePlanner::MovePlanner(PlacementModel& model, Options options)
+    : model_(model),
+      options_(std::move(options)),
+      even_load_(kEvenLoad * model.mean_load()),
+      budget_(kMaxCandidates) {
+  double bytes = 0;
+  double capacity = 0;
+  for (const PlacementModel::Node& one : model_.nodes()) {
+    bytes += static_cast<double>(one.bytes);
+    if (one.receives) capacity += static_cast<double>(one.capacity);
   }
-  return best;
+  if (capacity > 0) used_share_ = bytes / capacity;
 }
 
-bool MovePlanner::assign_anywhere(std::uint32_t shard) {
-  const Entry* target = emptiest_for(shard);
-  if (target != nullptr) assign(shard, target->first);
-  return target != nullptr;
+double MovePlanner::Candidate::peak() const {
+  return std::max(effect.source_load, effect.target_load);
 }
 
-void MovePlanner::balance() {
-  if (loads_.empty()) return;
-  balance_counts();
-  balance_bytes();
+void MovePlanner::make(const Move& move) {
+  model_.assign(move.shard, move.target);
+  moves_.push_back(move);
 }
 
-std::vector<std::uint32_t> MovePlanner::movable_shards(const Load& load) const {
-  std::vector<std::uint32_t> ordinary;
-  std::vector<std::uint32_t> with_exclusive_queues;
-  for (const auto& [bytes, shard] : load.shards) {
-    (exclusive_queue_shards_.contains(shard) ? with_exclusive_queues : ordinary).push_back(shard);
-  }
-  return ordinary.empty() ? with_exclusive_queues : ordinary;
+void MovePlanner::undo(const Move& move) {
+  model_.assign(move.shard, model_.shards()[move.shard].source);
 }
 
-void MovePlanner::balance_counts() {
-  const auto rank = [](const Entry& node) { return node.second.rank(); };
-  while (true) {
-    const Load& fullest = std::ranges::max_element(loads_, {}, rank)->second;
-    if (fullest.shards.empty()) return;
-    const std::vector<std::uint32_t> movable = movable_shards(fullest);
-    const std::uint32_t smallest = movable.front();
-    // The shard always fits on its current destination, so there is a result.
-    const Entry& target = *emptiest_for(smallest);
-    if (target.second.shards.size() + 1 >= fullest.shards.size()) return;
-    // Prefer a shard of which the target has a replica. That move copies nothing, and leaves the
-    // numbers of replicas as even as they are.
-    const auto replicated = std::ranges::find_if(movable, [&](std::uint32_t shard) {
-      return shards_[shard].replicas.contains(target.first);
-    });
-    assign(replicated != movable.end() ? *replicated : smallest, target.first);
-  }
+// ---- Limits
+
+bool MovePlanner::stays_below_full(NodeNumber target, std::uint64_t added_bytes) const {
+  return static_cast<double>(node(target).bytes + added_bytes) <=
+         kFullShare * static_cast<double>(node(target).capacity);
 }
 
-void MovePlanner::balance_bytes() {
-  const auto bytes = [](const Entry& node) { return node.second.bytes; };
-  const auto as_target = [](const Entry& node) {
-    return std::pair(node.second.is_avoided, node.second.bytes);
-  };
-  std::uint64_t average = 0;
-  for (const Entry& node : loads_) average += bytes(node) / loads_.size();
-  const std::uint64_t limit = average + average / 4 + kToleratedExcessBytes;
-  for (std::size_t round = 0; round < shards_.size(); ++round) {
-    bool improved = false;
-    for (const Entry& node : loads_) {
-      // An exchange also moves a shard to the heavy node, so an avoided node cannot take part.
-      if (bytes(node) <= limit || node.second.is_avoided) continue;
-      const Entry& lightest = *std::ranges::min_element(loads_, {}, as_target);
-      improved |= exchange(node, lightest, bytes(node) - limit);
+std::uint64_t MovePlanner::byte_limit(NodeNumber target) const {
+  const auto capacity = static_cast<double>(node(target).capacity);
+  const double limit =
+      1.25 * used_share_ * capacity + std::min(kToleratedExcessBytes, capacity / 10);
+  return static_cast<std::uint64_t>(std::min(limit, kFullShare * capacity));
+}
+
+bool MovePlanner::keeps_bytes_even(const Move& move) const {
+  return model_.has_copy(move.shard, move.target) || bytes_of(move.shard) < kNegligibleBytes ||
+         node(move.target).bytes + bytes_of(move.shard) <= byte_limit(move.target);
+}
+
+bool MovePlanner::keeps_load_even(const Candidate& candidate) const {
+  const double unchanged = (1 + kNegligibleLoad) * node(candidate.move.target).load;
+  return !model_.loads().has_work() ||
+         candidate.effect.target_load <= std::max(even_load_, unchanged);
+}
+
+std::vector<MovePlanner::Candidate> MovePlanner::candidates(
+    NodeNumber source, const std::vector<NodeNumber>& targets) {
+  std::vector<Candidate> found;
+  // A node without shards would count as newly added, and be filled again.
+  if (node(source).shards.size() < 2) return found;
+  for (const std::uint32_t number : node(source).shards) {
+    const PlacementModel::Shard& shard = model_.shards()[number];
+    if (shard.source != source || shard.is_pinned || (options_.rests && options_.rests(shard)))
+      continue;
+    budget_ -= std::ssize(targets);
+    for (const NodeNumber target : targets) {
+      if (target == source || node(target).is_avoided) continue;
+      if (model_.has_copy(number, target) ||
+          (model_.fits(number, target) && stays_below_full(target, shard.bytes))) {
+        found.push_back({{number, target}, model_.effect_of(number, target)});
+      }
     }
-    if (!improved) return;
+  }
+  return found;
+}
+
+// ---- Drains
+
+bool MovePlanner::evacuate(std::uint32_t shard) {
+  const ShardLoads& loads = model_.loads();
+  const bool goes_by_load =
+      loads.is_busy() &&
+      loads.as_leader(shard, model_.shards()[shard].source) > kNegligibleLoad * even_load_;
+  const auto rank = [&](NodeNumber target) {
+    const std::uint64_t added = model_.has_copy(shard, target) ? 0 : bytes_of(shard);
+    return std::tuple(node(target).is_avoided, !stays_below_full(target, added),
+                      goes_by_load ? model_.effect_of(shard, target).target_load : 0,
+                      !keeps_bytes_even({shard, target}), node(target).shards.size(),
+                      node(target).bytes);
+  };
+  std::vector<NodeNumber> targets = model_.receivers();
+  std::erase_if(targets, [&](NodeNumber target) { return !model_.fits(shard, target); });
+  if (targets.empty()) return false;
+  model_.assign(shard, std::ranges::min(targets, {}, rank));
+  return true;
+}
+
+// ---- Load
+
+std::optional<MovePlanner::Candidate> MovePlanner::best_move(
+    NodeNumber source, double limit, const std::vector<NodeNumber>& targets) {
+  // No move can take a follower's copy away. So a node that would stay busy even as a mere follower
+  // must give up its copies while it still leads them.
+  double as_follower = node(source).load;
+  for (const std::uint32_t shard : node(source).shards) {
+    as_follower += model_.loads().as_follower(shard, source, /*has_copy=*/true) -
+                   model_.loads().as_leader(shard, source);
+  }
+  const double keeping_cost = as_follower > even_load_ ? kCopyCost * kCopyCost : 1;
+  const auto worth = [&](const Candidate& candidate) {
+    const PlacementModel::Shard& shard = model_.shards()[candidate.move.shard];
+    double cost = shard.holds_catalog ? kCatalogCost : 1;
+    if (candidate.effect.replaced)
+      cost *= kCopyCost + static_cast<double>(shard.bytes) / kCopyCostBytes;
+    if (candidate.effect.replaced != source) cost *= keeping_cost;
+    // Among equal gains, prefer the target that stays idlest.
+    return std::pair((node(source).load - candidate.peak()) / cost, -candidate.effect.target_load);
+  };
+  std::vector<Candidate> found = candidates(source, targets);
+  std::erase_if(found, [&](const Candidate& candidate) { return candidate.peak() >= limit; });
+  if (found.empty()) return std::nullopt;
+  return std::ranges::max(found, {}, worth);
+}
+
+bool MovePlanner::move_through(NodeNumber source, double limit) {
+  std::vector<Candidate> firsts = candidates(source, model_.receivers());
+  std::erase_if(firsts, [&](const Candidate& first) { return first.effect.source_load >= limit; });
+  std::ranges::stable_sort(firsts, {}, &Candidate::peak);
+  std::vector<NodeNumber> targets = model_.receivers();
+  if (!options_.may_exchange) std::erase(targets, source);
+  for (const Candidate& first : firsts | std::views::take(kMaxDetours)) {
+    model_.assign(first.move.shard, first.move.target);
+    if (const auto second = best_move(first.move.target, limit, targets)) {
+      make(second->move);
+      moves_.push_back(first.move);
+      return true;
+    }
+    undo(first.move);
+  }
+  return false;
+}
+
+bool MovePlanner::relieve(NodeNumber source) {
+  const double before = node(source).load;
+  const std::size_t earlier_moves = moves_.size();
+  while (node(source).load > even_load_ && has_budget()) {
+    // A node with many shards can only be relieved in small steps.
+    const double step =
+        std::min(kNegligibleLoad, 0.5 / static_cast<double>(node(source).shards.size() + 1));
+    const double limit = (1 - step) * node(source).load;
+    if (const auto best = best_move(source, limit, model_.receivers())) {
+      make(best->move);
+    } else if (!move_through(source, limit)) {
+      break;
+    }
+  }
+  double peak = node(source).load;
+  const auto made = moves_ | std::views::drop(earlier_moves);
+  for (const Move& move : made) peak = std::max(peak, node(move.target).load);
+  if (peak <= (1 - kMinRelief) * before && moves_.size() > earlier_moves) return true;
+  for (const Move& move : made) undo(move);
+  moves_.resize(earlier_moves);
+  return false;
+}
+
+void MovePlanner::relieve_all(const std::function<bool(NodeNumber)>& is_overloaded) {
+  std::set<NodeNumber> open =
+      model_.receivers() | std::views::filter(is_overloaded) | std::ranges::to<std::set>();
+  while (!open.empty()) {
+    const NodeNumber busiest =
+        std::ranges::max(open, {}, [this](NodeNumber one) { return node(one).load; });
+    open.erase(busiest);
+    const std::size_t earlier_moves = moves_.size();
+    if (!relieve(busiest)) continue;
+    for (const Move& move : moves_ | std::views::drop(earlier_moves)) open.insert(move.target);
+    // The next nodes may make room for more of its shards.
+    open.insert(busiest);
   }
 }
 
-bool MovePlanner::exchange(const Entry& heavy, const Entry& light, std::uint64_t excess) {
-  if (light.second.shards.empty()) return false;
-  const std::uint32_t small = movable_shards(light.second).front();
-  const std::uint64_t small_bytes = shards_[small].bytes;
-  if (!fits(small, heavy.first)) return false;
-  const std::uint64_t gap = heavy.second.bytes - light.second.bytes;
-  std::optional<std::uint32_t> best;
-  // An exchange that gains less than this does not justify pausing two shards.
-  std::uint64_t best_gain = kToleratedExcessBytes / 64;
-  for (const auto& [bytes, shard] : heavy.second.shards) {
-    if (bytes <= small_bytes) continue;
-    const std::uint64_t shifted = bytes - small_bytes;
-    if (shifted >= gap) break;
-    // The amount by which the larger of the two loads falls.
-    const std::uint64_t gain = std::min(shifted, gap - shifted);
-    if (gain <= best_gain || gain * kMaxExchangeCost < bytes + small_bytes) continue;
-    if (!fits(shard, light.first)) continue;
-    best = shard;
-    best_gain = gain;
-    if (gain >= excess) break;
+// ---- Bytes and counts
+
+void MovePlanner::free_space(NodeNumber source) {
+  while (node(source).bytes > byte_limit(source)) {
+    const std::uint64_t excess = node(source).bytes - byte_limit(source);
+    // Small shards beside a huge one are not worth moving.
+    const std::uint64_t least_bytes =
+        std::max(kNegligibleBytes, node(source).bytes / (4 * node(source).shards.size() + 1));
+    std::vector<Candidate> found = candidates(source, model_.receivers());
+    std::erase_if(found, [&](const Candidate& one) {
+      return one.effect.replaced != source || bytes_of(one.move.shard) < least_bytes ||
+             !keeps_bytes_even(one.move) || (!keeps_load_even(one) && !is_nearly_full(source));
+    });
+    if (found.empty()) return;
+    // Take the smallest shard that is large enough, or else the largest.
+    const auto rank = [&](const Candidate& one) {
+      const std::uint64_t bytes = bytes_of(one.move.shard);
+      const PlacementModel::Node& target = node(one.move.target);
+      return std::tuple(excess - std::min(excess, bytes), bytes,
+                        static_cast<double>(target.bytes) / static_cast<double>(target.capacity));
+    };
+    make(std::ranges::min(found, {}, rank).move);
   }
-  if (!best) return false;
-  assign(*best, light.first);
-  assign(small, heavy.first);
-  return true;
+}
+
+bool MovePlanner::give_one(NodeNumber target) {
+  std::vector<NodeNumber> sources = model_.receivers();
+  std::ranges::stable_sort(sources, std::greater(), [this](NodeNumber source) {
+    return std::pair(node(source).shards.size(), node(source).bytes);
+  });
+  // Leave the exclusive queues spread over the nodes, and copy as little as possible.
+  const auto rank = [this](const Candidate& one) {
+    const PlacementModel::Shard& shard = model_.shards()[one.move.shard];
+    return std::tuple(shard.holds_exclusive_queues, one.effect.replaced.has_value(), shard.bytes);
+  };
+  for (const NodeNumber source : sources) {
+    if (node(source).shards.size() < node(target).shards.size() + 2) break;
+    std::vector<Candidate> found = candidates(source, {target});
+    std::erase_if(found, [this](const Candidate& one) {
+      return !keeps_bytes_even(one.move) || !keeps_load_even(one);
+    });
+    if (found.empty()) continue;
+    make(std::ranges::min(found, {}, rank).move);
+    return true;
+  }
+  return false;
+}
+
+void MovePlanner::fill(std::vector<NodeNumber> targets) {
+  while (!targets.empty()) {
+    const NodeNumber emptiest = std::ranges::min(targets, {}, [this](NodeNumber target) {
+      return std::pair(node(target).shards.size(), node(target).bytes);
+    });
+    const bool has_share =
+        node(emptiest).shards.size() * model_.receivers().size() >= model_.shards().size();
+    if (has_share || !give_one(emptiest)) std::erase(targets, emptiest);
+  }
 }
 
 }  // namespace segue

@@ -1,90 +1,97 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
-#include <map>
-#include <set>
-#include <string>
-#include <utility>
+#include <functional>
+#include <optional>
 #include <vector>
 
-#include "common/base/ids.h"
+#include "common/rules/placement_model.h"
 
 namespace segue {
 
-/// Chooses a destination node for each shard, so that little data has to move. The result depends
-/// only on the input. Even shard counts come before even bytes, because the count predicts a node's
-/// future load, whereas a backlog may be gone in a minute. Not thread-safe.
+/// Chooses moves that lower the load of the busiest nodes, within their disk space. It evens out
+/// bytes and shard counts only where that makes no node busy. The result depends only on the input.
+/// Not thread-safe. See docs/design/balancing.md.
 class MovePlanner {
  public:
-  struct Shard {
-    /// The node that stores the shard now, or the home of a replicated shard.
-    std::string source;
-    /// The node that will store it. Equal to `source` if the shard stays.
-    std::string destination;
-    std::uint64_t bytes = 0;
-    /// The nodes that have a replica.
-    std::set<std::string> replicas = {};
+  using NodeNumber = PlacementModel::NodeNumber;
 
-    /// Returns true if `node` needs no further space to take over the shard.
-    bool is_stored_on(const std::string& node) const {
-      return node == source || replicas.contains(node);
-    }
+  struct Move {
+    std::uint32_t shard = 0;
+    NodeNumber target = 0;
+  };
+  struct Options {
+    /// Returns true for a shard that must stay, unless its node is drained.
+    std::function<bool(const PlacementModel::Shard&)> rests = nullptr;
+    /// If true, relieve() may exchange two shards. Either move alone would make a node busier.
+    bool may_exchange = false;
   };
 
-  /// `shards` is indexed by shard number. `available_bytes` lists the nodes that may receive
-  /// shards, with their free space. balance() prefers to leave the `exclusive_queue_shards` where
-  /// they are, so that the exclusive queues stay spread over the nodes.
-  MovePlanner(std::vector<Shard> shards,
-              const std::map<std::string, std::uint64_t>& available_bytes,
-              const std::vector<ShardId>& exclusive_queue_shards = {});
+  /// Assigns shards in `model`, which must outlive the planner.
+  MovePlanner(PlacementModel& model, Options options);
 
-  /// Makes `node` the last choice for every shard. Call before planning.
-  void avoid(const std::string& node);
+  /// Assigns a shard of a draining node to the best node that has space. Returns false if there is
+  /// none. Requires that the shard has no other destination.
+  bool evacuate(std::uint32_t shard);
+  /// Lowers the load of `node` towards the mean. Returns false, and changes nothing, if that would
+  /// gain too little.
+  bool relieve(NodeNumber node);
+  /// Relieves the nodes for which `is_overloaded` is true, and those that this makes the busiest.
+  void relieve_all(const std::function<bool(NodeNumber)>& is_overloaded);
+  /// Takes shards off `node` if it stores far more than its disk's share of the data.
+  void free_space(NodeNumber node);
+  /// Gives `targets` shards of the nodes that have the most, until each has its share.
+  void fill(std::vector<NodeNumber> targets);
 
-  const std::vector<Shard>& shards() const { return shards_; }
-  /// Returns the space that remains on `node` after the planned moves to it. Outgoing moves free no
-  /// space, because they may run last.
-  std::uint64_t room_on(const std::string& node) const;
-  /// Returns true if `node` has space for `shard`, or needs no more for it.
-  bool fits(std::uint32_t shard, const std::string& node) const;
-  /// Sets the destination of `shard`, without checking for space.
-  void assign(std::uint32_t shard, const std::string& node);
-  /// Assigns `shard` to the least loaded node that has space. Returns false if there is none.
-  bool assign_anywhere(std::uint32_t shard);
-  /// Evens out the shard counts to within one, as far as space allows. Then relieves the nodes that
-  /// store far more bytes than the average.
-  void balance();
+  /// Returns the moves of the last four functions, in an order in which they can run one by one.
+  const std::vector<Move>& moves() const { return moves_; }
+  /// Returns false if the search for relief was cut short, to keep the event loop responsive.
+  bool has_budget() const { return budget_ > 0; }
+  bool is_nearly_full(NodeNumber node) const { return !stays_below_full(node, 0); }
 
  private:
-  struct Load {
-    std::uint64_t available_bytes = 0;
-    std::uint64_t incoming_bytes = 0;
-    std::uint64_t bytes = 0;
-    /// The sizes and numbers of the shards destined for the node, smallest first.
-    std::set<std::pair<std::uint64_t, std::uint32_t>> shards = {};
-    bool is_avoided = false;
+  /// A possible move, and the loads of its nodes afterwards.
+  struct Candidate {
+    Move move;
+    PlacementModel::Effect effect;
 
-    auto rank() const { return std::pair(shards.size(), bytes); }
-    auto rank_as_target() const { return std::pair(is_avoided, rank()); }
+    double peak() const;
   };
-  using Entry = std::pair<const std::string, Load>;
 
-  void add_load(std::uint32_t shard);
-  void remove_load(std::uint32_t shard);
-  /// Returns the node with the fewest shards among those with space for `shard`, or null. Returns
-  /// an avoided node only if there is no other.
-  const Entry* emptiest_for(std::uint32_t shard) const;
-  /// Returns the shards that `load` should give away first, smallest first.
-  std::vector<std::uint32_t> movable_shards(const Load& load) const;
-  void balance_counts();
-  void balance_bytes();
-  /// Exchanges a shard of `heavy` for the smallest shard of `light`, to shed `excess` bytes.
-  /// Returns false if no exchange is worth its cost.
-  bool exchange(const Entry& heavy, const Entry& light, std::uint64_t excess);
+  const PlacementModel::Node& node(NodeNumber number) const { return model_.nodes()[number]; }
+  std::uint64_t bytes_of(std::uint32_t shard) const { return model_.shards()[shard].bytes; }
+  bool stays_below_full(NodeNumber target, std::uint64_t added_bytes) const;
+  /// Returns the most that `target` should store, by the size of its disk.
+  std::uint64_t byte_limit(NodeNumber target) const;
+  /// Returns true if `move` adds next to no data, or leaves its target within byte_limit().
+  bool keeps_bytes_even(const Move& move) const;
+  /// Returns true if the move does not give its target more than an even load.
+  bool keeps_load_even(const Candidate& candidate) const;
 
-  std::vector<Shard> shards_;
-  std::set<std::uint32_t> exclusive_queue_shards_;
-  std::map<std::string, Load> loads_;
+  /// Returns the permitted moves from `source` to any of `targets`.
+  std::vector<Candidate> candidates(NodeNumber source, const std::vector<NodeNumber>& targets);
+  /// Returns the move from `source` that gains most for its cost, among those that leave both
+  /// nodes below `limit`.
+  std::optional<Candidate> best_move(NodeNumber source, double limit,
+                                     const std::vector<NodeNumber>& targets);
+  /// Moves a shard from `source` to a node that first passes on one of its own. Returns false if no
+  /// such pair leaves all nodes below `limit`.
+  bool move_through(NodeNumber source, double limit);
+  /// Gives `target` one shard of a node that has at least two more. Returns false if none can move.
+  bool give_one(NodeNumber target);
+  void make(const Move& move);
+  void undo(const Move& move);
+
+  PlacementModel& model_;
+  const Options options_;
+  /// The load up to which a node needs no relief.
+  const double even_load_;
+  /// The part of the cluster's disk space that the shards use.
+  double used_share_ = 0;
+  std::vector<Move> moves_;
+  /// The number of candidates that the search for relief may still examine.
+  std::int64_t budget_;
 };
 
 }  // namespace segue

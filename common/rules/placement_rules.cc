@@ -6,14 +6,17 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "common/catalog/replica_sets.h"
+#include "common/rules/balance_rules.h"
 #include "common/rules/member_rules.h"
 #include "common/rules/move_planner.h"
+#include "common/rules/placement_model.h"
 #include "common/text/number_format.h"
 #include "common/text/shell_words.h"
 
@@ -89,39 +92,18 @@ Result<Placements> placements_after(const CatalogState& state, const MemberMap& 
   return placements;
 }
 
-std::vector<MovePlanner::Shard> shards_to_plan(const Placements& placements,
-                                               const v1::ChangeClusterOp& operation) {
-  std::vector<MovePlanner::Shard> shards;
-  for (const v1::ShardPlacement& record : placements) {
-    const std::string& home = home_node(record);
-    shards.push_back({home, record.has_move() ? record.move().target() : home});
-    for (const v1::ReplicaSet::Replica& replica : record.replica_set().replicas()) {
-      shards.back().replicas.insert(replica.node());
-    }
-  }
-  // Both nodes may report a shard that has just moved.
-  for (const auto& [node, reports] : operation.reports()) {
-    for (const v1::ShardReport& report : reports.shards()) {
-      if (report.shard() >= shards.size()) continue;
-      shards[report.shard()].bytes = std::max(shards[report.shard()].bytes, report.bytes());
-    }
-  }
-  return shards;
+/// Returns true if `record` has an automatic move that can be cancelled. Once the target leads, a
+/// cancel would only cause a second handover.
+bool can_give_way(const v1::ShardPlacement& record) {
+  return has_automatic_move(record) && record.node() != record.move().target();
 }
 
-/// Returns the free space of each node that can receive shards now.
-std::map<std::string, std::uint64_t> receiving_nodes(const MemberMap& members,
-                                                     const v1::ChangeClusterOp& operation) {
-  std::map<std::string, std::uint64_t> nodes;
-  // A new node cannot report yet. It checks its own space when a move starts.
-  for (const v1::NodeMember& node : operation.change().add()) nodes[node.id()] = UINT64_MAX;
-  for (const auto& [node, reports] : operation.reports()) nodes[node] = reports.available_bytes();
-  std::erase_if(nodes,
-                [&](const auto& node) { return !check_accepts_shards(members, node.first); });
-  return nodes;
+ShardLoads::Span span_of(const v1::ChangeClusterOp& operation) {
+  const bool is_upkeep = operation.is_automatic() || operation.change().keeps_placement();
+  return is_upkeep ? ShardLoads::Span::kSteady : ShardLoads::Span::kRecent;
 }
 
-/// Turns one ClusterChange into placement records.
+/// Turns one ClusterChange, or one round of automatic balancing, into placement records.
 class PlacementChange {
  public:
   /// `members` and `placements` already include what the change adds. All arguments must outlive
@@ -134,14 +116,19 @@ class PlacementChange {
         operation_(operation),
         change_(operation.change()),
         refusing_(refusing),
-        receivers_(receiving_nodes(members, operation)),
-        planner_(shards_to_plan(placements, operation), receivers_,
-                 state.exclusive_queue_shards()) {
-    for (const auto& [node, reason] : refusing) planner_.avoid(node);
-  }
+        model_(state, members, placements, operation, refusing, span_of(operation)) {}
 
   Status plan() {
+    if (operation_.is_automatic()) {
+      plan_automatic_round();
+      return {};
+    }
+    cancel_automatic_moves();
     SEGUE_RETURN_IF_ERROR(cancel_moves());
+    for (const std::uint32_t shard : change_.release()) {
+      SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, shard));
+      set_pin(shard, false);
+    }
     for (const v1::PlannedMove& move : change_.move()) {
       SEGUE_RETURN_IF_ERROR(move_shard(move.shard(), move.target()));
     }
@@ -151,48 +138,107 @@ class PlacementChange {
 
   /// Adds the changed records and the plan to `decision`.
   void write(CatalogDecision& decision) const {
+    const bool has_other_members = write_members(decision);
     if (placements_.size() > state_.shard_count()) {
       v1::ClusterCreated& cluster = *decision.changes.emplace_back().mutable_cluster_created();
       cluster = state_.cluster_record();
       cluster.set_shard_count(change_.shard_count());
     }
     for (const v1::ShardPlacement& current : placements_) {
-      const std::uint32_t shard = current.shard();
-      if (shard >= state_.shard_count())
+      if (current.shard() >= state_.shard_count())
         *decision.changes.emplace_back().mutable_shard_assigned() = current;
-      const auto& [source, destination, bytes, replicas] = planner_.shards()[shard];
-      if (source == destination) {
-        if (current.has_move()) replace(current, decision).clear_move();
-        continue;
-      }
-      const bool is_new = destination != current.move().target();
-      if (!is_new && !change_.rebalance() && !requested_.contains(shard)) continue;
-      v1::PlannedMove& planned = *decision.plan.add_moves();
-      planned.set_shard(shard);
-      planned.set_source(source);
-      planned.set_target(destination);
-      planned.set_bytes(replicas.contains(destination) ? 0 : bytes);
-      planned.set_bytes_per_second(rate_for(current));
-      if (is_new || planned.bytes_per_second() != current.move().bytes_per_second()) {
-        queue_move(planned, replace(current, decision));
-      }
+      v1::ShardPlacement next = current;
+      // Let the layout spread the replicas over the new set of nodes.
+      if (has_other_members) next.clear_kept_replicas();
+      write_move(next, decision.plan);
+      if (next.SerializeAsString() == current.SerializeAsString()) continue;
+      next.set_version(current.version() + 1);
+      // A newer record lifts the source's seal, so it must also end any running attempt.
+      if (next.has_move()) next.mutable_move()->clear_copy();
+      *decision.changes.emplace_back().mutable_shard_assigned() = std::move(next);
     }
+    write_loads(decision.plan);
   }
 
  private:
-  static v1::ShardPlacement& replace(const v1::ShardPlacement& current, CatalogDecision& decision) {
-    v1::ShardPlacement& record = *decision.changes.emplace_back().mutable_shard_assigned();
-    record = current;
-    record.set_version(current.version() + 1);
-    return record;
+  using NodeNumber = PlacementModel::NodeNumber;
+
+  const std::string& id_of(NodeNumber node) const { return model_.nodes()[node].id; }
+  bool receives(const std::string& id) const {
+    return model_.nodes()[model_.number_of(id)].receives;
   }
 
-  static void queue_move(const v1::PlannedMove& planned, v1::ShardPlacement& record) {
-    // A newer record lifts the source's seal, so it must also end any running attempt.
+  // ---- Writing the result
+
+  /// Returns true if `node` has received the shards that it can expect.
+  bool is_filled(NodeNumber node) const {
+    const PlacementModel::Node& planned = model_.nodes()[node];
+    const auto is_there = [&](std::uint32_t shard) {
+      return model_.shards()[shard].source == node;
+    };
+    if (!planned.receives || !std::ranges::all_of(planned.shards, is_there)) return false;
+    return (has_filled_nodes_ && !planned.is_avoided) ||
+           planned.shards.size() * model_.receivers().size() >= placements_.size();
+  }
+
+  /// Returns true if the set of active nodes changes.
+  bool write_members(CatalogDecision& decision) const {
+    bool has_other_members = false;
+    for (auto [id, member] : members_) {
+      if (member.state() == v1::NodeMember::STATE_ACTIVE) {
+        const NodeNumber node = model_.number_of(id);
+        const bool awaits = member.awaits_shards() || (model_.nodes()[node].awaits_shards &&
+                                                       !model_.nodes()[node].shards.empty());
+        member.set_awaits_shards(awaits && !is_filled(node));
+      }
+      const v1::NodeMember* current = state_.find_member(id);
+      if (current != nullptr && current->SerializeAsString() == member.SerializeAsString())
+        continue;
+      const bool was_active =
+          current != nullptr && current->state() == v1::NodeMember::STATE_ACTIVE;
+      has_other_members |= was_active != (member.state() == v1::NodeMember::STATE_ACTIVE);
+      *decision.changes.emplace_back().mutable_node_set() = std::move(member);
+    }
+    return has_other_members;
+  }
+
+  /// Updates the move and the pin of `record`, and adds the move to `plan` if it is the change's.
+  void write_move(v1::ShardPlacement& record, v1::ClusterChangeOk& plan) const {
+    const std::uint32_t number = record.shard();
+    const PlacementModel::Shard& shard = model_.shards()[number];
+    const auto pin = pins_.find(number);
+    if (pin != pins_.end() && (!pin->second || shard.source == shard.destination))
+      record.set_pinned(pin->second);
+    if (shard.source == shard.destination) return record.clear_move();
+
+    const std::uint64_t rate = rate_for(record);
+    const std::string& target = id_of(shard.destination);
+    const bool is_wanted = change_.rebalance() || requested_.contains(number);
+    // An operator who wants the cluster's own move takes it over, so that no round cancels it.
+    const bool is_new = target != record.move().target() || (is_wanted && can_give_way(record));
+    if (is_new) queue_move(record, target);
+    if (pin != pins_.end()) record.mutable_move()->set_pins(pin->second);
+    if (!is_new && !is_wanted) return;
+    record.mutable_move()->set_bytes_per_second(rate);
+    v1::PlannedMove& planned = *plan.add_moves();
+    planned.set_shard(number);
+    planned.set_source(id_of(shard.source));
+    planned.set_target(target);
+    const bool is_handover =
+        shard.has_settled_replicas && model_.has_copy(number, shard.destination);
+    planned.set_bytes(is_handover ? 0 : shard.bytes);
+    planned.set_bytes_per_second(rate);
+  }
+
+  void queue_move(v1::ShardPlacement& record, const std::string& target) const {
     record.clear_move();
     record.clear_move_failure();
-    record.mutable_move()->set_target(planned.target());
-    record.mutable_move()->set_bytes_per_second(planned.bytes_per_second());
+    record.set_move_queued_ms(operation_.now_ms());
+    record.set_move_reason(automatic_reason_);
+    record.mutable_move()->set_target(target);
+    if (!model_.shards()[record.shard()].has_settled_replicas) return;
+    for (const NodeNumber node : model_.planned_copies(record.shard()))
+      record.mutable_move()->add_replicas(id_of(node));
   }
 
   std::uint64_t rate_for(const v1::ShardPlacement& current) const {
@@ -201,13 +247,31 @@ class PlacementChange {
                               : operation_.default_bytes_per_second();
   }
 
+  void write_loads(v1::ClusterChangeOk& plan) const {
+    if (!model_.loads().has_work() || (!change_.rebalance() && plan.moves().empty())) return;
+    PlacementModel unmoved = model_;
+    for (std::uint32_t shard = 0; shard < placements_.size(); ++shard)
+      unmoved.assign(shard, unmoved.shards()[shard].source);
+    for (NodeNumber node = 0; node < model_.nodes().size(); ++node) {
+      if (!model_.nodes()[node].receives && !operation_.reports().contains(id_of(node))) continue;
+      v1::PlannedLoad& load = *plan.add_loads();
+      const double before = model_.loads().measured(node);
+      const double change = model_.nodes()[node].load - unmoved.nodes()[node].load;
+      load.set_node(id_of(node));
+      load.set_before(static_cast<float>(std::min(before, 1.0)));
+      load.set_after(static_cast<float>(std::clamp(before + change, 0.0, 1.0)));
+    }
+  }
+
+  // ---- Planning
+
   static bool drains(const MemberMap& members, const std::string& node) {
     const auto found = members.find(node);
     return found != members.end() && found->second.state() == v1::NodeMember::STATE_DRAINING;
   }
 
   Status check_is_up(const std::string& node) const {
-    if (receivers_.contains(node) || operation_.reports().contains(node)) return {};
+    if (receives(node) || operation_.reports().contains(node)) return {};
     return Status(
         Code::kShardUnavailable,
         fmt::format("node {} is down, so shards cannot move to or from it; start it and try again",
@@ -222,73 +286,102 @@ class PlacementChange {
 
   /// Fails if `target` refuses publishes, unless every node that can receive shards does.
   Status check_accepts_publishes(std::uint32_t shard, const std::string& target) const {
-    const auto refuses = [this](const auto& node) { return refusing_.contains(node.first); };
-    if (!refusing_.contains(target) || std::ranges::all_of(receivers_, refuses)) return {};
+    const auto refuses = [this](NodeNumber node) { return model_.nodes()[node].is_avoided; };
+    if (!refusing_.contains(target) || std::ranges::all_of(model_.receivers(), refuses)) return {};
     return Status(Code::kResourceError,
                   fmt::format("node {} refuses publishes ({}), so shard {} cannot move there; "
                               "choose another node, or try again when the alarm has ended",
                               target, refusing_.at(target), shard));
   }
 
+  void keep(std::uint32_t shard) { model_.assign(shard, model_.shards()[shard].source); }
+
+  void set_pin(std::uint32_t shard, bool is_pinned) {
+    pins_[shard] = is_pinned;
+    model_.set_pinned(shard, is_pinned);
+  }
+
+  void cancel_automatic_moves() {
+    for (const v1::ShardPlacement& record : state_.placements()) {
+      if (can_give_way(record)) keep(record.shard());
+    }
+  }
+
+  void plan_automatic_round() {
+    if (!reason_to_give_way(state_, operation_).empty()) return cancel_automatic_moves();
+    if (!reason_to_wait(state_, operation_, refusing_).empty() || !model_.loads().is_complete())
+      return;
+    const std::optional<AutomaticMove> next = next_automatic_move(model_, operation_);
+    has_filled_nodes_ = !next;
+    if (!next) return;
+    model_.assign(next->move.shard, next->move.target);
+    automatic_reason_ = next->reason;
+  }
+
   Status cancel_moves() {
     for (const std::uint32_t shard : change_.cancel_move()) {
       SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, shard));
-      planner_.assign(shard, home_node(state_.placements()[shard]));
+      keep(shard);
     }
     for (const v1::ShardPlacement& record : state_.placements()) {
       const std::string& home = home_node(record);
-      if (drains(state_.members(), home) && !drains(members_, home)) {
-        planner_.assign(record.shard(), home);
-      }
+      if (drains(state_.members(), home) && !drains(members_, home)) keep(record.shard());
     }
     return {};
   }
 
-  Status move_shard(std::uint32_t shard, const std::string& target) {
-    SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, shard));
+  Status move_shard(std::uint32_t number, const std::string& target) {
+    SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, number));
     SEGUE_RETURN_IF_ERROR(check_accepts_shards(members_, target));
-    const auto& [source, destination, bytes, replicas] = planner_.shards()[shard];
-    const bool is_new = target != source && target != destination;
+    const PlacementModel::Shard& shard = model_.shards()[number];
+    const NodeNumber node = model_.number_of(target);
+    const bool is_new = node != shard.source && node != shard.destination;
     if (is_new) {
-      SEGUE_RETURN_IF_ERROR(check_can_leave(shard));
+      SEGUE_RETURN_IF_ERROR(check_can_leave(number));
       SEGUE_RETURN_IF_ERROR(check_is_up(target));
     }
-    if (!planner_.fits(shard, target)) {
+    if (!model_.fits(number, node)) {
       return Status(
           Code::kResourceError,
           fmt::format("node {} has no space for shard {}: it needs {}, and {} is available; free "
                       "disk space or choose another node",
-                      target, shard, human_bytes(bytes), human_bytes(planner_.room_on(target))));
+                      target, number, human_bytes(shard.bytes), human_bytes(model_.room_on(node))));
     }
-    if (is_new) SEGUE_RETURN_IF_ERROR(check_accepts_publishes(shard, target));
-    planner_.assign(shard, target);
-    requested_.insert(shard);
+    if (is_new) SEGUE_RETURN_IF_ERROR(check_accepts_publishes(number, target));
+    model_.assign(number, node);
+    set_pin(number, true);
+    requested_.insert(number);
     return {};
   }
 
   Status drain() {
-    if (receivers_.empty()) return Status(Code::kShardUnavailable, kNoReceivers);
-    // Placing the largest shards first spreads the bytes most evenly.
-    std::multimap<std::uint64_t, std::uint32_t, std::greater<>> leaving;
-    for (std::uint32_t shard = 0; shard < state_.shard_count(); ++shard) {
-      const auto& [source, destination, bytes, replicas] = planner_.shards()[shard];
-      if (std::ranges::count(change_.drain(), source) > 0) requested_.insert(shard);
+    if (model_.receivers().empty()) return Status(Code::kShardUnavailable, kNoReceivers);
+    // Placing the busiest and largest shards first spreads them most evenly.
+    std::multimap<std::pair<double, std::uint64_t>, std::uint32_t, std::greater<>> leaving;
+    for (std::uint32_t number = 0; number < state_.shard_count(); ++number) {
+      const PlacementModel::Shard& shard = model_.shards()[number];
+      const std::string& source = id_of(shard.source);
+      const PlacementModel::Node& destination = model_.nodes()[shard.destination];
+      if (std::ranges::count(change_.drain(), source) > 0) requested_.insert(number);
       // Repeating a drain gives up on targets that have gone down since, or refuse publishes.
-      const bool stuck = drains(members_, source) && requested_.contains(shard) &&
-                         (!receivers_.contains(destination) || refusing_.contains(destination));
-      if (!stuck && !drains(members_, destination)) continue;
-      planner_.assign(shard, source);
+      const bool stuck = drains(members_, source) && requested_.contains(number) &&
+                         (!destination.receives || destination.is_avoided);
+      if (!stuck && !drains(members_, destination.id)) continue;
+      keep(number);
       if (!drains(members_, source)) continue;
-      Status up = check_can_leave(shard);
-      if (!up && requested_.contains(shard)) return up;
-      if (up) leaving.emplace(bytes, shard);
+      Status up = check_can_leave(number);
+      if (!up && requested_.contains(number)) return up;
+      const double load =
+          model_.loads().is_busy() ? model_.loads().as_leader(number, shard.source) : 0;
+      if (up) leaving.emplace(std::pair(load, shard.bytes), number);
     }
-    for (const auto& [bytes, shard] : leaving) {
-      if (planner_.assign_anywhere(shard)) continue;
+    MovePlanner planner(model_, {});
+    for (const auto& [size, shard] : leaving) {
+      if (planner.evacuate(shard)) continue;
       return Status(
           Code::kResourceError,
           fmt::format("no running node has space for shard {} ({}); free disk space or add a node",
-                      shard, human_bytes(bytes)));
+                      shard, human_bytes(size.second)));
     }
     return {};
   }
@@ -297,7 +390,12 @@ class PlacementChange {
     for (const auto& [id, member] : members_) {
       if (member.state() == v1::NodeMember::STATE_ACTIVE) SEGUE_RETURN_IF_ERROR(check_is_up(id));
     }
-    planner_.balance();
+    if (change_.keeps_placement()) {
+      plan_upkeep(model_, operation_);
+    } else {
+      plan_rebalance(model_);
+    }
+    has_filled_nodes_ = true;
     return {};
   }
 
@@ -307,10 +405,14 @@ class PlacementChange {
   const v1::ChangeClusterOp& operation_;
   const v1::ClusterChange& change_;
   const RefusingNodes& refusing_;
-  const std::map<std::string, std::uint64_t> receivers_;
-  MovePlanner planner_;
+  PlacementModel model_;
   // The shards whose moves belong to this change even if they were queued earlier.
   std::set<std::uint32_t> requested_;
+  // The shards that this change pins or releases.
+  std::map<std::uint32_t, bool> pins_;
+  std::string automatic_reason_;
+  // True if the plan gives the added nodes all the shards that they can take.
+  bool has_filled_nodes_ = false;
 };
 
 }  // namespace
@@ -349,11 +451,6 @@ Status decide_change_cluster(const CatalogState& state, const v1::ChangeClusterO
   SEGUE_ASSIGN_OR_RETURN(placements, placements_after(state, members, operation, refusing));
   PlacementChange placement(state, members, placements, operation, refusing);
   SEGUE_RETURN_IF_ERROR(placement.plan());
-  for (const auto& [id, member] : members) {
-    const v1::NodeMember* current = state.find_member(id);
-    if (current != nullptr && current->SerializeAsString() == member.SerializeAsString()) continue;
-    *decision.changes.emplace_back().mutable_node_set() = member;
-  }
   placement.write(decision);
   if (operation.change().dry_run()) decision.changes.clear();
   return {};

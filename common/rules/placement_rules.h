@@ -14,8 +14,8 @@ namespace segue {
 Status decide_swap_placement(const CatalogState& state, const v1::ShardPlacement& wanted,
                              CatalogDecision& decision);
 
-/// Validates an operator's change and plans its moves. The `refusing` nodes receive a shard only if
-/// no other node can.
+/// Validates an operator's change and plans its moves, or decides a round of automatic balancing.
+/// The `refusing` nodes receive a shard only if a drain finds no other node.
 Status decide_change_cluster(const CatalogState& state, const v1::ChangeClusterOp& operation,
                              const RefusingNodes& refusing, CatalogDecision& decision);
 

@@ -56,8 +56,12 @@ void ServiceLoop::run(Service& service) {
   exporter_.on_tick(service.why_not_ready());
   TimePoint next_housekeeping{};
   while (!service.is_finished()) {
-    poller_.wait(service.idle_time());
+    const Duration idle_time = service.idle_time();
+    const bool may_sleep = idle_time > Duration::zero();
+    const TimePoint wait_began = may_sleep ? clock_.now() : TimePoint();
+    poller_.wait(idle_time);
     const TimePoint now = clock_.now();
+    if (may_sleep) load_.add_idle(now - wait_began);
     exporter_.on_iteration(now);
     if (const auto live = gauge_.poll(now))
       service.on_memory_measured({*live, gauge_.resident_bytes()});

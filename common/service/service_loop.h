@@ -10,6 +10,7 @@
 #include "common/process/logging.h"
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
+#include "common/process/process_load.h"
 #include "common/service/service.h"
 #include "common/tcp_server/server.h"
 #include "common/zmq/mailbox.h"
@@ -35,6 +36,9 @@ class ServiceLoop {
   /// Runs `service` until it has finished. Passes SIGTERM and SIGINT to Service::stop(), and
   /// reloads the configuration on SIGHUP.
   void run(Service& service);
+
+  /// Returns the load of the process since the previous call.
+  ProcessLoad take_load() { return load_.take(clock_.now()); }
 
   Poller& poller() { return poller_; }
   ShutdownSignals& signals() { return signals_; }
@@ -67,6 +71,7 @@ class ServiceLoop {
   Poller poller_;
   MemoryGauge gauge_{process_.memory_limit, clock_};
   MemoryTrim trim_;
+  ProcessLoadGauge load_;
   Service* service_ = nullptr;  // set during run()
   bool has_reported_start_ = false;
   Mailbox mailbox_;

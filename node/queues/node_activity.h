@@ -1,8 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <vector>
 
 #include "common/base/clock.h"
+#include "common/base/work_units.h"
 #include "node/queues/queue.h"
 #include "node/queues/traffic_meter.h"
 
@@ -40,6 +42,11 @@ struct NodeActivity {
     if (lane.parent != nullptr) lane.parent->discards.edit()[reason].dead_lettered += messages;
   }
 
+  /// Adds a stored or delivered batch to the work of `shard`.
+  void count_work(ShardId shard, std::uint64_t messages, std::uint64_t body_bytes) {
+    shard_work[shard.value] += batch_work(messages, body_bytes);
+  }
+
   static Flow flow_of(DiscardReason reason) {
     return reason == DiscardReason::kRejected ? Flow::kRejected : Flow::kDiscarded;
   }
@@ -48,6 +55,8 @@ struct NodeActivity {
   DiscardCounts discards;
   std::uint64_t consumers = 0;                      // the current number
   TimePoint queue_published_at = TimePoint::min();  // the last publish, except to a stream
+  /// The work of each shard since MemoryDataCenter::take_work(), by shard number.
+  std::vector<std::uint64_t> shard_work = std::vector<std::uint64_t>(kMaxShards);
 };
 
 }  // namespace segue::node

@@ -504,6 +504,8 @@ void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
                                 const MessageBatchPtr& batch, BatchKeys& keys, std::int64_t time_ms,
                                 bool was_delayed) {
   context_.queues.note_memory(lane);
+  const std::uint32_t count = target.count(*batch);
+  context_.queues.activity().count_work(id_, count, batch->body_bytes(0, count));
   if (!following()) report_arrival(lane, target, keys, was_delayed);
   if (target.first_dead_number > 0) {
     lane.messages.apply_enqueue_dead(target.first, batch, target.positions, time_ms,
@@ -517,12 +519,12 @@ void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
   context_.queues.note_ready(
       lane, lane.messages.expiry().rule().due(target.first, time_ms, batch->min_expiration()));
   if (lane.last_values && lane.last_values->is_built()) {
-    for (std::uint32_t i = 0; i < target.count(*batch); ++i)
+    for (std::uint32_t i = 0; i < count; ++i)
       on_value(lane, target.first.next(i), keys,
                target.positions.empty() ? i : target.positions[i]);
   }
   if (following() || !lane.schedule) return;
-  for (std::uint32_t i = 0; i < target.count(*batch); ++i) {
+  for (std::uint32_t i = 0; i < count; ++i) {
     const std::uint32_t position = target.positions.empty() ? i : target.positions[i];
     lane.schedule->add({batch->due(position, time_ms), target.first.next(i)});
   }

@@ -38,6 +38,14 @@ ShardId shard_for_exclusive_queue(const CatalogState& catalog, NodeTable& nodes,
 
 }  // namespace
 
+RefusingNodes refusing_nodes(const NodeTable& nodes) {
+  RefusingNodes refusing;
+  for (const auto& [name, node] : nodes.all()) {
+    if (node->up && refuses_publishes(node->state)) refusing[name] = node->state.blocked_reason();
+  }
+  return refusing;
+}
+
 void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bool no_op_only) {
   // Refuse arguments that are nested too deeply here. The leader could not parse the frame, and
   // would drop the link.
@@ -58,11 +66,9 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
     return callback(refused);
   }
   // The leader measures only itself, so pass on the alarms and shortages of the other processes.
-  RefusingNodes& refusing = *operation.mutable_refusing_nodes();
+  const RefusingNodes& refusing = *operation.mutable_refusing_nodes() = refusing_nodes(nodes_);
   for (const auto& [name, node] : nodes_.all()) {
-    if (!node->up) continue;
-    if (refuses_publishes(node->state)) refusing[name] = node->state.blocked_reason();
-    if (node->state.memory_shortage().empty()) continue;
+    if (!node->up || node->state.memory_shortage().empty()) continue;
     operation.set_memory_shortage("node " + name + ": " + node->state.memory_shortage());
   }
   if (operation.declare_queue().queue().exclusive()) {

@@ -16,6 +16,9 @@
 
 namespace segue::router {
 
+/// Returns the running nodes that refuse publishes.
+RefusingNodes refusing_nodes(const NodeTable& nodes);
+
 /// Sends catalog operations to the catalog leader and completes each exactly once.
 ///
 /// While the leader is down, operations wait briefly for it. A declare or bind that changes nothing

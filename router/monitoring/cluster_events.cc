@@ -88,8 +88,11 @@ void ClusterEvents::compare_shards(const v1::ClusterStatusOk& status,
     const auto kind = was_elected ? v1::ClusterEvent::KIND_FAILOVER : v1::ClusterEvent::KIND_MOVE;
     if (before.leader != shard.node()) {
       const char* const verb = was_elected ? "failed over" : was_moved ? "moved" : "changed leader";
-      changes[{kind, fmt::format("{} from {} to {}", verb, before.leader, shard.node())}].push_back(
-          shard.shard());
+      std::string text = fmt::format("{} from {} to {}", verb, before.leader, shard.node());
+      if (const std::string& reason = shard.placement().move_reason();
+          was_moved && !was_elected && !reason.empty())
+        text += ", because " + reason;
+      changes[{kind, std::move(text)}].push_back(shard.shard());
     } else if (was_elected && !before.replicas.empty()) {
       // A shard that had no replicas has only just started to replicate.
       changes[{kind, fmt::format("elected {} again", shard.node())}].push_back(shard.shard());

@@ -31,6 +31,8 @@ class ClusterHistory {
   /// Requires that the user may see the request's subject.
   void read(const RequestContext& context, const v1::ReadHistory& request);
   void on_tick();
+  /// Returns true if this router takes the samples.
+  bool is_recorder() const;
 
  private:
   /// A running read. A tenant's reads are those of the same user or in the same virtual host.
@@ -39,7 +41,6 @@ class ClusterHistory {
     std::string vhost;  // empty for a read that concerns none
   };
 
-  bool is_recorder() const;
   void sample(const v1::ClusterStatusOk& status);
   void add_queues(NodeRequests::Replies& replies, v1::HistoryRecord& record) const;
   /// Returns false if no node is up.

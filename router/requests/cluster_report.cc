@@ -69,6 +69,7 @@ v1::ClusterStatusOk ClusterReport::report() const {
   status.set_wall_ms(time_.wall_ms);
   status.set_encrypted_links(encrypted_links_);
   status.set_catalog_nearly_full(is_catalog_nearly_full());
+  status.set_balances_automatically(automatic_moves().is_on == true);
   add_routers(status);
   add_nodes(status);
   add_versions(status);
@@ -95,6 +96,12 @@ v1::ClusterStatusOk ClusterReport::report_for(SessionId reader) const {
       *node.mutable_largest_key_prefixes() = nodes_.find(node.id())->state.largest_key_prefixes();
   }
   return status;
+}
+
+AutomaticMoves ClusterReport::automatic_moves() const {
+  const auto& placements = catalog_.state().placements();
+  const bool has_replicas = !placements.empty() && placements.front().replica_set().factor() > 1;
+  return {automatic_moves_.is_on.value_or(has_replicas), automatic_moves_.period};
 }
 
 bool ClusterReport::is_catalog_nearly_full() const {
@@ -267,6 +274,7 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     *description.mutable_traffic() = state.traffic();
     *description.mutable_client_publishes() = state.client_publishes();
     description.set_consumers(state.consumers());
+    description.set_load(state.load());
   }
 }
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/config/automatic_moves.h"
 #include "common/config/config.h"
 #include "common/process/machine.h"
 #include "router/catalog/catalog_view.h"
@@ -32,6 +33,7 @@ class ClusterReport {
         configured_leader_(config.catalog_leader),
         link_heartbeat_(config.timeouts.link_heartbeat),
         encrypted_links_(!config.security.cluster_key_files.empty()),
+        automatic_moves_(segue::automatic_moves(config)),
         catalog_(catalog),
         leaders_(leaders),
         catalog_leader_(catalog_leader),
@@ -50,6 +52,9 @@ class ClusterReport {
   void add_statistics(v1::RouterDescription& description) const;
   void set_resident_bytes(std::uint64_t bytes) { resident_bytes_ = bytes; }
   void set_listeners(std::vector<v1::Listener> listeners) { listeners_ = std::move(listeners); }
+  void set_automatic_moves(AutomaticMoves setting) { automatic_moves_ = setting; }
+  /// Returns the setting moves.automatic, with its default resolved for this cluster.
+  AutomaticMoves automatic_moves() const;
 
  private:
   bool is_down(const std::string& router) const;
@@ -76,6 +81,7 @@ class ClusterReport {
   const std::string machine_ = machine_name();
   std::uint64_t resident_bytes_ = 0;
   std::vector<v1::Listener> listeners_;
+  AutomaticMoves automatic_moves_;
   const CatalogView& catalog_;
   const ShardLeaders& leaders_;
   const CatalogLeaderTracker& catalog_leader_;

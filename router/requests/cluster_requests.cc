@@ -31,18 +31,6 @@ void add_replica_reports(const google::protobuf::Map<std::string, v1::ShardRepor
 
 }  // namespace
 
-void ClusterRequests::collect_reports(std::function<void(const Reports&)> done) {
-  v1::QueueRequest query;
-  query.mutable_report_shards();
-  requests_.send_to_all(nodes_, query, [finish = std::move(done)](NodeRequests::Replies& replies) {
-    Reports reports;
-    for (auto& [node, reply] : replies) {
-      if (!reply.has_error()) reports[node] = std::move(*reply.mutable_shard_reports());
-    }
-    finish(reports);
-  });
-}
-
 void ClusterRequests::cluster_status(const RequestContext& context) {
   v1::Reply reply;
   *reply.mutable_cluster_status_ok() = cluster_.report_for(context.session());
@@ -50,7 +38,8 @@ void ClusterRequests::cluster_status(const RequestContext& context) {
 }
 
 void ClusterRequests::shard_status(const RequestContext& context) {
-  collect_reports([this, context](const Reports& reports) {
+  balancer_.collect([this, context](const v1::ChangeClusterOp& collected) {
+    const auto& reports = collected.reports();
     v1::Reply reply;
     v1::ClusterStatusOk& status = *reply.mutable_cluster_status_ok();
     status = cluster_.report_for(context.session());
@@ -66,6 +55,8 @@ void ClusterRequests::shard_status(const RequestContext& context) {
       }
     }
     add_replica_reports(reports, status);
+    const Session* const session = sessions_.find(context.session());
+    balancer_.describe(collected, session != nullptr ? &session->principal() : nullptr, status);
     context.reply(std::move(reply));
   });
 }
@@ -167,12 +158,10 @@ void ClusterRequests::probe(const RequestContext& context, const SharedChange& c
 }
 
 void ClusterRequests::submit(const RequestContext& context, const SharedChange& change) {
-  collect_reports([this, context, change](const Reports& reports) {
+  balancer_.collect([this, context, change](v1::ChangeClusterOp& collected) {
+    *collected.mutable_change() = *change;
     v1::CatalogOperation operation;
-    v1::ChangeClusterOp& details = *operation.mutable_change_cluster();
-    *details.mutable_change() = *change;
-    *details.mutable_reports() = reports;
-    details.set_default_bytes_per_second(default_bytes_per_second_);
+    *operation.mutable_change_cluster() = std::move(collected);
     topology_.change(context, std::move(operation), [context](const v1::CatalogOutcome& outcome) {
       v1::Reply reply;
       reply.set_catalog_index(outcome.index());

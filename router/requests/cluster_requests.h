@@ -1,7 +1,5 @@
 #pragma once
 
-#include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 
@@ -9,6 +7,7 @@
 #include "router/nodes/node_probes.h"
 #include "router/nodes/node_requests.h"
 #include "router/nodes/node_table.h"
+#include "router/requests/cluster_balancer.h"
 #include "router/requests/cluster_report.h"
 #include "router/requests/topology_requests.h"
 #include "router/session/request_context.h"
@@ -19,10 +18,11 @@ namespace segue::router {
 /// nodes; the catalog leader validates and plans each change. Not thread-safe.
 class ClusterRequests {
  public:
-  ClusterRequests(std::uint64_t default_bytes_per_second, const CatalogState& catalog,
+  ClusterRequests(ClusterBalancer& balancer, SessionTable& sessions, const CatalogState& catalog,
                   NodeTable& nodes, NodeRequests& requests, NodeProbes& probes,
                   TopologyRequests& topology, const ClusterReport& cluster)
-      : default_bytes_per_second_(default_bytes_per_second),
+      : balancer_(balancer),
+        sessions_(sessions),
         catalog_(catalog),
         nodes_(nodes),
         requests_(requests),
@@ -40,19 +40,17 @@ class ClusterRequests {
   void override_placement(const RequestContext& context, const v1::OverridePlacement& request);
 
  private:
-  using Reports = google::protobuf::Map<std::string, v1::ShardReports>;
   using SharedChange = std::shared_ptr<const v1::ClusterChange>;
 
   /// Sends `query` to one node, and replies with its error or with the state of its backup.
   void forward(const RequestContext& context, const std::string& id, v1::QueueRequest query);
-  /// Calls `done` with the reports of the nodes that answered.
-  void collect_reports(std::function<void(const Reports&)> done);
   void remove_router(const RequestContext& context, const v1::ClusterChange& change);
   /// Checks the nodes to add, one at a time from position `next`, and then calls submit().
   void probe(const RequestContext& context, const SharedChange& change, int next);
   void submit(const RequestContext& context, const SharedChange& change);
 
-  const std::uint64_t default_bytes_per_second_;
+  ClusterBalancer& balancer_;
+  SessionTable& sessions_;
   const CatalogState& catalog_;
   NodeTable& nodes_;
   NodeRequests& requests_;

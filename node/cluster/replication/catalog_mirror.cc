@@ -97,7 +97,7 @@ void copy_records(const ReplicationContext& context, CatalogLeader& leader) {
     *changed.mutable_replica_set() = *record;
     if (!moved) continue;
     changed.set_home(record->leader());
-    changed.clear_move();
+    finish_move(changed);
   }
   leader.record(std::move(changes));
 }

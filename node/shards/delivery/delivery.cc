@@ -187,6 +187,7 @@ void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run
 
 void Delivery::add_to_frames(const LaneMessages& messages, Consumer& consumer, MessageRun run) {
   queue_bytes_ += run.body_bytes();
+  queues_.activity().count_work(messages.shard(), run.count, run.body_bytes());
   for (std::uint32_t i = 0; i < run.count; ++i)
     queue_bytes_ += run.batch->header(run.begin + i).size();
   Open& open = frame_of(consumer);

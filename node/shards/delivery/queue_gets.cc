@@ -127,6 +127,7 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
     *reply.mutable_delivery() = std::move(built.delivery);
     bodies = std::move(built.bodies);
     queues_.activity().count_delivered(lane, run, clock_.now);
+    queues_.activity().count_work(messages.shard(), run.count, run.body_bytes());
     queues_.tracer().on_delivered(lane, run, get.session, clock_.wall_ms);
     messages.take(run);
     queues_.note_new_head(lane);

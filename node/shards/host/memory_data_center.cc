@@ -790,6 +790,38 @@ void MemoryDataCenter::begin_shutdown(std::function<void()> done) {
   parts_->open().checkpointer.begin_shutdown(std::move(done));
 }
 
+std::vector<LoadMeter::ShardSample> MemoryDataCenter::take_work() {
+  std::vector<LoadMeter::ShardSample> samples;
+  for (const auto& [id, shard] : parts_->open().shards.all()) {
+    const std::uint64_t work = std::exchange(parts_->queues.activity().shard_work[id.value], 0);
+    samples.push_back({id, shard->state.serving(), static_cast<double>(work)});
+  }
+  return samples;
+}
+
+void MemoryDataCenter::find_busiest_queue(v1::NodeLoad::Shard& shard) const {
+  const Shard* const served =
+      parts_->open().shards.find_serving(ShardId(static_cast<std::uint16_t>(shard.shard())));
+  if (served == nullptr) return;
+  double total = 0;
+  double highest = 0;
+  for (Lane* lane : served->state.lanes()) {
+    const Queue* const queue = lane->as_queue();
+    if (queue == nullptr) continue;
+    const double rate = queue->traffic->rate(Flow::kPublished, parts_->clock.now) +
+                        queue->traffic->rate(Flow::kDelivered, parts_->clock.now);
+    total += rate;
+    if (rate <= highest) continue;
+    highest = rate;
+    shard.set_busiest_queue(queue->messages.id().value);
+  }
+  if (total > 0) shard.set_busiest_queue_share(static_cast<float>(highest / total));
+}
+
+bool MemoryDataCenter::backs_up() const {
+  return parts_->open().disk.backup().stage == storage::BackupState::Stage::kRunning;
+}
+
 void MemoryDataCenter::on_memory_measured(std::uint64_t bytes) {
   parts_->memory.set_process_bytes(bytes);
 }

@@ -15,6 +15,7 @@
 #include "common/base/step.h"
 #include "common/config/config.h"
 #include "common/process/logging.h"
+#include "node/base/load_meter.h"
 #include "node/base/memory_shares.h"
 #include "node/base/peer/peer_handler.h"
 #include "node/base/peer/peer_output.h"
@@ -190,6 +191,13 @@ class MemoryDataCenter {
   /// `done` runs even if a checkpoint fails. Such a failure loses nothing, because the log is
   /// intact.
   void begin_shutdown(std::function<void()> done);
+
+  /// Returns the work of each open shard since the previous call.
+  std::vector<LoadMeter::ShardSample> take_work();
+  /// Sets the busiest queue of `shard`, and its share. Visits all of the shard's queues.
+  void find_busiest_queue(v1::NodeLoad::Shard& shard) const;
+  /// Returns true from the start of a backup until its copy has ended.
+  bool backs_up() const;
 
   /// Reports the memory in use by the whole process.
   void on_memory_measured(std::uint64_t bytes);
