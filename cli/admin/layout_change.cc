@@ -28,10 +28,10 @@ bool can_cancel_automatic_move(const v1::ClusterStatusOk& cluster) {
   });
 }
 
-bool automatic_move_is_reverting(const v1::ClusterStatusOk& cluster) {
+bool replicas_are_settling(const v1::ClusterStatusOk& cluster) {
   return std::ranges::any_of(cluster.shards(), [](const v1::ShardDescription& shard) {
     const v1::ReplicaSet& set = newest_replica_set(shard);
-    return has_replicas(shard) && !shard.placement().move_reason().empty() &&
+    return has_replicas(shard) &&
            (shard.node() != home_of(shard) || std::cmp_greater(set.replicas_size(), set.factor()));
   });
 }

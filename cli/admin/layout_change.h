@@ -14,9 +14,9 @@ bool layout_is_changing(const v1::ClusterStatusOk& cluster);
 /// Returns true if an automatic move has yet to hand its shard over.
 bool can_cancel_automatic_move(const v1::ClusterStatusOk& cluster);
 
-/// Returns true if a shard's leader or replicas have yet to return after a cancelled automatic
-/// move.
-bool automatic_move_is_reverting(const v1::ClusterStatusOk& cluster);
+/// Returns true if a shard is led away from its home or has a surplus replica, as after a cancelled
+/// move or when a node has been added. Its record will then change again.
+bool replicas_are_settling(const v1::ClusterStatusOk& cluster);
 
 /// Describes the first shard or catalog leadership that has moved between two reports of one
 /// cluster, or the first change of replicas or nodes. Returns an empty string if there is none.

@@ -86,8 +86,9 @@ constexpr const char* kRestoreHelp =
 
 constexpr int kBackupPollMs = 100;
 constexpr int kBackupAttempts = 5;
-// Limits the wait for the cleanup after an automatic move, which cannot end while etcd is down.
-constexpr std::chrono::seconds kRevertWait{30};
+// Limits the wait for replicas to settle, which takes indefinitely if a disk is full or etcd is
+// down.
+constexpr std::chrono::seconds kSettleWait{30};
 
 v1::Request backup_request(v1::NodeBackup::Action action, const std::string& node) {
   v1::Request request;
@@ -381,7 +382,7 @@ class BackupCommand final : public SessionCommand {
   /// next one until the nodes report the backup.
   static client::Result<v1::ClusterStatusOk> wait_for_moves(Console& console,
                                                             client::Connection& connection) {
-    const auto deadline = std::chrono::steady_clock::now() + kRevertWait;
+    const auto deadline = std::chrono::steady_clock::now() + kSettleWait;
     for (bool first = true;; first = false) {
       auto cluster = cluster_status(connection.admin());
       if (cluster && (first || can_cancel_automatic_move(*cluster)) &&
@@ -391,10 +392,10 @@ class BackupCommand final : public SessionCommand {
           !std::ranges::all_of(cluster->nodes(), &v1::NodeDescription::connected)) {
         return cluster;
       }
-      const bool awaits_cleanup = cluster->catalog_available() &&
-                                  automatic_move_is_reverting(*cluster) &&
-                                  std::chrono::steady_clock::now() < deadline;
-      if (!layout_is_changing(*cluster) && !awaits_cleanup) return cluster;
+      const bool awaits_replicas =
+          cluster->balances_automatically() && cluster->catalog_available() &&
+          replicas_are_settling(*cluster) && std::chrono::steady_clock::now() < deadline;
+      if (!layout_is_changing(*cluster) && !awaits_replicas) return cluster;
       if (first) console.note("segue: waiting for shard moves to finish; see `segue shard list`");
       console.wait_readable(-1, kBackupPollMs);
     }

@@ -36,16 +36,14 @@ TEST(LayoutChange, AnAutomaticMoveCanBeCancelledUntilItsTargetLeads) {
   EXPECT_TRUE(layout_is_changing(cluster));
 }
 
-TEST(LayoutChange, ACancelledMoveRevertsUntilItsReplicaIsGoneAndTheHomeLeads) {
+TEST(LayoutChange, ReplicasSettleUntilTheSurplusIsGoneAndTheHomeLeads) {
   v1::ClusterStatusOk cluster = after_automatic_move();
-  EXPECT_FALSE(automatic_move_is_reverting(cluster));
+  EXPECT_FALSE(replicas_are_settling(cluster));
   cluster.mutable_shards(0)->set_node("n2");
-  EXPECT_TRUE(automatic_move_is_reverting(cluster));
+  EXPECT_TRUE(replicas_are_settling(cluster));
   cluster.mutable_shards(0)->set_node("n1");
   placement_in(cluster).mutable_replica_set()->add_replicas()->set_node("n4");
-  EXPECT_TRUE(automatic_move_is_reverting(cluster));
-  placement_in(cluster).clear_move_reason();
-  EXPECT_FALSE(automatic_move_is_reverting(cluster));
+  EXPECT_TRUE(replicas_are_settling(cluster));
 }
 
 TEST(LayoutChange, WithoutACatalogLeaderOnlyAnOperatorsMoveCounts) {
