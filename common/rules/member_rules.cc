@@ -111,7 +111,9 @@ std::string remaining_duty(const CatalogState& state, const std::string& node) {
   });
   if (owned > 0) return "owns " + counted(static_cast<std::uint64_t>(owned), "shard");
   for (const v1::ShardPlacement& record : state.placements()) {
-    if (record.move().target() == node || record.previous_node() == node) {
+    // An automatic move gives way to the node's removal.
+    const bool is_target = record.move().target() == node && !has_automatic_move(record);
+    if (is_target || record.previous_node() == node) {
       return fmt::format("takes part in the move of shard {}", record.shard());
     }
   }
