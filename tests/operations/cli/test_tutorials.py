@@ -18,6 +18,9 @@ BLOCK = re.compile(r"^(?:<!-- file: (\S+) -->\n)?```([^\n]*)\n(.*?)^```$", re.MU
 
 # The values that "Scale one queue" says can differ. Positions below 100 count only as early.
 VARYING = [(r"shard \d+ on node n\d", "shard N"), (r" +\d+  n\d ", " N "), (r"delivery \d\d?\b", "delivery early")]
+# The loads and moves that "Relieve a hot node" says will differ. Each node must still get a queue.
+LOADS = [(r"(?m)^(n\d) .*", r"\1"), (r"(?m)^ +\d+  n1 +n[23] .*\n", ""), (r"move [2-5] shards.*", "move some shards"),
+         (r"on node n\d", "on node N"), (r"(?m)^ +[1-4] n", "some n"), (r" +", " ")]
 
 
 class Terminals:
@@ -71,11 +74,12 @@ def assert_matches(command, printed, expected, varying):
 
 
 @pytest.mark.parametrize("page, varying", [("first-steps.md", []), ("scale-one-queue.md", VARYING),
+                                           ("relieve-a-hot-node.md", LOADS),
                                            ("mqtt.md", [(r"^\d\d?:sensors", "early:sensors")]),
                                            ("garbage-collection.md", [(r"on node n\d", "on node N")])])
 def test_tutorial_output_matches_the_page(terminals, page, varying):
     blocks = BLOCK.findall((SOURCE / "docs/tutorial" / page).read_text())
-    assert len(blocks) >= 10
+    assert len(blocks) >= 8
     if any("import segue\n" in text for _, _, text in blocks):
         install_client(terminals.directory)
     for file, kind, text in blocks:

@@ -22,13 +22,20 @@ def test_a_new_cluster_has_even_leaders_and_replicas(make_cluster):
     assert "rebalance" not in cluster.segue("status")
 
 
-def test_status_suggests_a_rebalance_until_the_shards_are_even(make_cluster):
+def test_only_a_rebalance_evens_out_the_counts_of_an_idle_cluster(make_cluster):
     cluster = make_cluster(nodes=2)
-    shard = next(shard for shard in cluster.shards() if shard["node"] == "n1")
-    cluster.segue("shard", "move", shard["shard"], "n2", "--wait")
-    eventually(lambda: "n2 has 5 and n1 has 3. Run `segue rebalance --apply`" in cluster.segue("status"))
-    cluster.segue("rebalance", "--apply", "--wait")
+
+    def counts():
+        return collections.Counter(shard["node"] for shard in cluster.shards())
+
+    shard = next(shard["shard"] for shard in cluster.shards() if shard["node"] == "n1")
+    cluster.segue("shard", "move", shard, "n2", "--wait")
+    cluster.segue("shard", "release", shard)
     assert "rebalance" not in cluster.segue("status")
+    cluster.segue("cluster", "apply", cluster.config_file, "--wait")
+    assert counts() == {"n1": 3, "n2": 5}
+    cluster.segue("rebalance", "--apply", "--wait")
+    assert counts() == {"n1": 4, "n2": 4}
 
 
 @pytest.mark.slow
