@@ -211,11 +211,12 @@ TEST_F(PlacementRulesTest, ANewRateOrACancelEndsTheRunningAttempt) {
   const v1::ShardPlacement& record = state_.placements()[0];
   ASSERT_TRUE(change("move {shard: 0 target: 'n2'}"));
   EXPECT_EQ(record.move().bytes_per_second(), 7u);
-  ASSERT_TRUE(swap("node: 'n1' version: 2 move {target: 'n2' copy: 5 bytes_per_second: 8}"));
+  ASSERT_TRUE(
+      swap("node: 'n1' version: 2 move {target: 'n2' copy: 5 bytes_per_second: 8 pins: true}"));
   ASSERT_TRUE(change("move {shard: 0 target: 'n2'}"));
   EXPECT_EQ(record.move().copy(), 5u);
   ASSERT_TRUE(change("move {shard: 0 target: 'n2'} bytes_per_second: 0"));
-  EXPECT_EQ(record.move().ShortDebugString(), "target: \"n2\"");
+  EXPECT_EQ(record.move().ShortDebugString(), "target: \"n2\" pins: true");
   ASSERT_TRUE(swap("node: 'n1' version: 4 move {target: 'n2' copy: 6}"));
   ASSERT_TRUE(change("cancel_move: 0"));
   EXPECT_FALSE(swap("node: 'n2' version: 5 epoch: 1 copy: 6"));

@@ -1,0 +1,235 @@
+// Tests the rounds of automatic balancing.
+
+#include <gtest/gtest.h>
+
+#include <functional>
+#include <map>
+#include <string>
+
+#include "common/base/random.h"
+#include "tests/fakes/model_cluster.h"
+
+namespace segue {
+namespace {
+
+constexpr auto kPeriod = ModelCluster::kPeriod;
+
+/// Four nodes with 16 shards of two replicas. The shards of n2 make it 80 % busy.
+class BalanceRulesTest : public testing::Test {
+ protected:
+  BalanceRulesTest() { cluster_.set_work_on("n2", 0.2); }
+
+  ModelCluster cluster_{4, 16, 2};
+};
+
+TEST_F(BalanceRulesTest, MovesOneShardAtATimeAndStatesWhy) {
+  const std::optional<std::uint32_t> shard = cluster_.round();
+  ASSERT_TRUE(shard);
+  EXPECT_EQ(cluster_.record(*shard).move_reason(), "node n2 was 80 % busy, and the mean was 30 %");
+  EXPECT_FALSE(is_pinned(cluster_.record(*shard)));
+  cluster_.now += 10 * kPeriod;
+  EXPECT_FALSE(cluster_.round());
+  EXPECT_EQ(std::ranges::count_if(cluster_.state().placements(), &v1::ShardPlacement::has_move), 1);
+}
+
+TEST_F(BalanceRulesTest, PausesBetweenTwoMoves) {
+  ASSERT_TRUE(cluster_.round());
+  cluster_.finish_moves();
+  cluster_.now += kPeriod / 10;
+  EXPECT_FALSE(cluster_.round());
+  cluster_.now += kPeriod / 10;
+  EXPECT_TRUE(cluster_.round());
+}
+
+TEST_F(BalanceRulesTest, PausesAfterAnOperatorsChangeButNotAfterADryRun) {
+  SeededRandom random(1);
+  CatalogRules rules(random);
+  const auto changes_catalog = [&](const std::string& text) {
+    v1::CatalogOperation operation;
+    *operation.mutable_change_cluster() = cluster_.reported();
+    operation.mutable_change_cluster()->MergeFrom(text_proto<v1::ChangeClusterOp>(text));
+    return !rules.decide(cluster_.state(), operation).changes.empty();
+  };
+  EXPECT_FALSE(changes_catalog("change {rebalance: true dry_run: true}"));
+  EXPECT_TRUE(changes_catalog("is_automatic: true"));
+  EXPECT_FALSE(changes_catalog("change {interrupts_balancing: true}"));
+  cluster_.now += kPeriod / 10;
+  EXPECT_FALSE(changes_catalog("is_automatic: true"));
+  cluster_.now += kPeriod / 10;
+  EXPECT_TRUE(changes_catalog("is_automatic: true"));
+}
+
+TEST_F(BalanceRulesTest, ATimeFromAWrongClockDoesNotStopIt) {
+  ASSERT_TRUE(cluster_.round());
+  cluster_.finish_moves();
+  cluster_.now -= std::chrono::days(1);
+  EXPECT_TRUE(cluster_.round());
+}
+
+TEST(BalanceRules, StartsOnlyForANodeThatIsBusyAndFarAboveTheMean) {
+  const auto moves = [](double hot, double others) {
+    ModelCluster cluster(4, 40);
+    for (const auto& [id, node] : cluster.nodes)
+      cluster.set_work_on(id, (id == "n2" ? hot : others) / 10);
+    return cluster.round().has_value();
+  };
+  EXPECT_FALSE(moves(0.49, 0));
+  EXPECT_TRUE(moves(0.51, 0));
+  EXPECT_FALSE(moves(0.81, 0.6));
+  EXPECT_TRUE(moves(0.83, 0.6));
+}
+
+TEST(BalanceRules, GoesOnToALowerThresholdOnlyAfterItsOwnMove) {
+  ModelCluster cluster(4, 80);
+  for (const auto& [id, node] : cluster.nodes) cluster.set_work_on(id, id == "n2" ? 0.04 : 0.03);
+  cluster.carry_out("move {shard: 0 target: 'n3'} move {shard: 2 target: 'n1'}");
+  EXPECT_EQ(cluster.run_rounds(3), 0);
+  cluster.set_work_on("n2", 0.042);
+  EXPECT_GE(cluster.run_rounds(3), 3);
+  EXPECT_LT(cluster.peak_demand(), 1.1 * 0.66);
+}
+
+TEST(BalanceRules, LetsAMovedShardRestForSixPeriods) {
+  ModelCluster cluster(2, 4);
+  cluster.set_work_on("n2", 0.3);
+  const std::optional<std::uint32_t> moved = cluster.round();
+  ASSERT_TRUE(moved);
+  cluster.finish_moves();
+  // Only the way back can relieve its new node.
+  cluster.carry_out("move {shard: 0 target: 'n1'} move {shard: 2 target: 'n1'}");
+  cluster.set_work_on("n2", 0);
+  cluster.shards[0].work = 0.4;
+  EXPECT_EQ(cluster.run_rounds(5), 0);
+  EXPECT_EQ(cluster.run_rounds(2), 1);
+  EXPECT_EQ(cluster.record(*moved).node(), "n2");
+}
+
+TEST(BalanceRules, FillsAnAddedNodeOnceAndLeavesOtherCountsAlone) {
+  for (const std::uint32_t factor : {0, 3}) {
+    ModelCluster cluster(3, 12, factor);
+    cluster.carry_out("add {id: 'n4' endpoint: 'ipc://n4'}");
+    const std::optional<std::uint32_t> shard = cluster.round();
+    ASSERT_TRUE(shard);
+    EXPECT_EQ(cluster.record(*shard).move_reason(), "node n4 was added");
+    EXPECT_EQ(cluster.run_rounds(2), 2);
+    EXPECT_EQ(cluster.count_on("n4"), 3);
+    EXPECT_FALSE(cluster.state().find_member("n4")->awaits_shards());
+    cluster.carry_out(fmt::format("move {{shard: {} target: 'n1'}}", *shard));
+    EXPECT_EQ(cluster.run_rounds(10), 0);
+  }
+}
+
+TEST(BalanceRules, ARoundWithNothingToDoChangesNothing) {
+  ModelCluster cluster(3, 2);
+  cluster.carry_out("add {id: 'n4' endpoint: 'ipc://n4'}");
+  EXPECT_EQ(cluster.run_rounds(1), 0);
+  const CatalogIndex index = cluster.state().index();
+  EXPECT_EQ(cluster.run_rounds(1), 0);
+  EXPECT_EQ(cluster.state().index(), index);
+}
+
+using Disruption = std::function<void(ModelCluster&)>;
+
+Disruption changing(const std::string& text) {
+  return [text](ModelCluster& cluster) { EXPECT_TRUE(cluster.change(text)) << text; };
+}
+
+Disruption editing(const std::function<void(v1::ShardPlacement&)>& change) {
+  return [change](ModelCluster& cluster) { cluster.edit(2, change); };
+}
+
+/// Returns the events that also cancel a running move.
+std::map<std::string, Disruption> interruptions() {
+  return {{"absence", [](ModelCluster& cluster) { cluster.nodes["n4"].is_up = false; }},
+          {"backup", [](ModelCluster& cluster) { cluster.nodes["n4"].backs_up = true; }},
+          {"upgrade", [](ModelCluster& cluster) { cluster.disturbance = "mixed versions"; }},
+          {"drain", changing("drain: 'n4'")},
+          {"move", changing("move {shard: 0 target: 'n3'}")}};
+}
+
+TEST(BalanceRules, StartsNothingInADisturbedCluster) {
+  std::map<std::string, Disruption> events = interruptions();
+  events.insert({
+      {"start", [](ModelCluster& cluster) { cluster.nodes["n4"].is_steady = false; }},
+      {"alarm", [](ModelCluster& cluster) { cluster.refusing["n4"] = "memory"; }},
+      {"failover", editing([](v1::ShardPlacement& record) { record.set_node("n4"); })},
+      {"cleanup", editing([](v1::ShardPlacement& record) { record.set_previous_node("n4"); })},
+      {"lag", editing([](v1::ShardPlacement& record) {
+         record.mutable_replica_set()->mutable_replicas(1)->set_in_sync(false);
+       })},
+      {"rebuild", editing([](v1::ShardPlacement& record) {
+         record.mutable_replica_set()->add_replicas()->set_node("n1");
+       })},
+  });
+  for (const auto& [name, event] : events) {
+    ModelCluster cluster(4, 16, 2);
+    cluster.set_work_on("n2", 0.2);
+    event(cluster);
+    cluster.now += kPeriod;
+    EXPECT_FALSE(cluster.round()) << name;
+  }
+}
+
+TEST(BalanceRules, ARunningMoveGivesWay) {
+  std::map<std::string, Disruption> events = interruptions();
+  for (const char* text : {"interrupts_balancing: true", "release: 0", "shard_count: 17",
+                           "add {id: 'n5' endpoint: 'ipc://n5'}"}) {
+    events[text] = changing(text);
+  }
+  for (const auto& [name, event] : events) {
+    ModelCluster cluster(4, 16, 2);
+    cluster.set_work_on("n2", 0.2);
+    const std::optional<std::uint32_t> shard = cluster.round();
+    ASSERT_TRUE(shard);
+    event(cluster);
+    EXPECT_FALSE(cluster.round()) << name;
+    EXPECT_FALSE(cluster.record(*shard).has_move()) << name;
+  }
+}
+
+TEST_F(BalanceRulesTest, ADryRunOrARefusedChangeLeavesTheMoveAlone) {
+  ASSERT_TRUE(cluster_.round());
+  EXPECT_TRUE(cluster_.change("drain: 'n4' dry_run: true"));
+  EXPECT_FALSE(cluster_.change("drain: 'n9'"));
+  EXPECT_TRUE(cluster_.automatic_move());
+}
+
+TEST_F(BalanceRulesTest, AnOperatorTakesOverTheSameMove) {
+  const std::optional<std::uint32_t> shard = cluster_.round();
+  ASSERT_TRUE(shard);
+  const std::string target = cluster_.record(*shard).move().target();
+  ASSERT_TRUE(cluster_.change(fmt::format("move {{shard: {} target: '{}'}}", *shard, target)));
+  cluster_.nodes["n4"].backs_up = true;
+  cluster_.round();
+  EXPECT_EQ(cluster_.record(*shard).move().target(), target);
+  EXPECT_TRUE(is_pinned(cluster_.record(*shard)));
+  EXPECT_FALSE(cluster_.automatic_move());
+}
+
+TEST_F(BalanceRulesTest, AMoveWhoseTargetLeadsAlreadyIsNotTurnedBack) {
+  const std::optional<std::uint32_t> shard = cluster_.round();
+  ASSERT_TRUE(shard);
+  cluster_.edit(*shard,
+                [](v1::ShardPlacement& record) { record.set_node(record.move().target()); });
+  ASSERT_TRUE(cluster_.change("interrupts_balancing: true"));
+  EXPECT_EQ(cluster_.automatic_move(), shard);
+}
+
+TEST(BalanceRules, ItsMoveTakesNoSpaceFromAnOperator) {
+  ModelCluster cluster(2, 6);
+  for (const std::uint32_t shard : {1, 3, 5}) cluster.shards[shard] = {.work = 0.3, .bytes = 60};
+  cluster.nodes["n1"].disk_bytes = 100;
+  const std::optional<std::uint32_t> shard = cluster.round();
+  ASSERT_TRUE(shard);
+  EXPECT_TRUE(cluster.change(fmt::format("move {{shard: {} target: 'n1'}}", (*shard + 2) % 6)));
+}
+
+TEST_F(BalanceRulesTest, ADrainedNodeDoesNotStopItForEver) {
+  cluster_.carry_out("drain: 'n4'");
+  cluster_.nodes["n4"].is_up = false;
+  EXPECT_GT(cluster_.run_rounds(1), 0);
+  EXPECT_EQ(cluster_.count_on("n4"), 0);
+}
+
+}  // namespace
+}  // namespace segue
