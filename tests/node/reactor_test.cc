@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <cstdlib>
 #include <memory>
 #include <optional>
 
@@ -21,6 +22,23 @@ class UnusedHeldLog final : public storage::HeldLog {
   LogIndex hold(ShardId, LogIndex after) override { return after; }
   void set_limit(std::uint64_t) override {}
   std::unique_ptr<storage::HeldLogReader> open_reader() override { return nullptr; }
+};
+
+/// Reports no load. A Reactor calls none of the other functions.
+class IdlePlatform final : public NodePlatform {
+ public:
+  ProcessLoad take_load() override { return {}; }
+  ServerTransport& server() override { std::abort(); }
+  std::unique_ptr<LinkTransport> connect(const std::string&) override { std::abort(); }
+  Result<storage::OpenedDisk> open_disk(storage::DiskOptions, const ShardsReady&,
+                                        const Replay&) override {
+    std::abort();
+  }
+  Result<PackedEntries> peek_catalog(const std::string&) override { std::abort(); }
+  Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string&) override {
+    std::abort();
+  }
+  std::unique_ptr<RecordStore> open_record_store(const ClusterConfig&) override { std::abort(); }
 };
 
 /// Drives a Reactor with a frozen clock, so that no timer can hide a lost wake-up.
@@ -60,6 +78,7 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
 
   std::vector<v1::NodeState> states_;  // that the routers have received
   UnusedHeldLog held_log_;
+  LoadMeter load_;
   storage::FaultyFileSystem files_;
   NodeHistory history_{"n2", "/", 0, files_, disk, clock, logger.logger()};
   FakeNetwork leader_network_;
@@ -88,7 +107,8 @@ TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
                          clock,
                          disk});
   FenceKeeper fences(clock, 100);
-  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, history_, *output, fences});
+  PeerDispatch dispatch(
+      {*center, *catalog, *placement_, replicator, history_, *output, fences, load_});
   v1::PeerFrame frame;
   frame.set_catalog_index(1);
   frame.mutable_publishes();
@@ -120,7 +140,8 @@ TEST_F(ReactorTest, ConfirmsAWaitingPublishAndReportsANewRouterBeforeSleeping) {
                          clock,
                          disk});
   FenceKeeper fences(clock, 100);
-  PeerDispatch dispatch({*center, *catalog, *placement_, replicator, history_, links, fences});
+  PeerDispatch dispatch(
+      {*center, *catalog, *placement_, replicator, history_, links, fences, load_});
   links.set_handler(dispatch);
   declare(1);
 
@@ -140,8 +161,9 @@ TEST_F(ReactorTest, ConfirmsAWaitingPublishAndReportsANewRouterBeforeSleeping) {
   ASSERT_TRUE(router.send(frame, {joined({"a"})}, clock.now()));
 
   DeadLetterLinks dead_letters({}, stored, center->dead_letter_listener(), {}, random, log);
-  Reactor reactor({disk, *center, *catalog, dead_letters, *placement_, replicator, history_, links,
-                   fences.cluster_clock(), clock, log},
+  IdlePlatform platform;
+  Reactor reactor({disk, *center, *catalog, dead_letters, *placement_, replicator, history_, load_,
+                   platform, links, fences.cluster_clock(), clock, log},
                   std::chrono::seconds(1));
   for (int i = 0; reactor.run_iteration(); ++i) ASSERT_LT(i, 100);
   EXPECT_EQ(disk.unflushed(), 0u);
