@@ -34,6 +34,7 @@ set(slow_semantics
 set(slow_simulation
   */CrashAtEachStep.*
   */SlowNode.*
+  */BalancingDay.*/Hundred*
   UnloggedSimulation.*
   CatchUpScenario.*
   FullDiskScenario.*

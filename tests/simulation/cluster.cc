@@ -34,6 +34,8 @@ ClusterConfig small_config(World& world, const Layout& layout) {
   config.timeouts.shutdown = 2s;
   config.timeouts.claim_grace = layout.claim_grace;
   for (const char* id : {"r1", "r2"}) config.routers.push_back({id, Host::endpoint_of(id), ""});
+  if (layout.balances)
+    config.moves.automatic = fmt::format("{}s", Cluster::kBalancingPeriod.count());
   if (layout.adjust_config) layout.adjust_config(config);
   return config;
 }
@@ -58,6 +60,7 @@ Layout Layout::random_replicated(std::uint64_t seed) {
     layout.checkpoint_wal_bytes = Flood::kCheckpointWalBytes;
   }
   if (one_in(3)) layout.claim_grace = 1s;
+  layout.balances = one_in(2);
   return layout;
 }
 
@@ -78,6 +81,12 @@ void Cluster::configure_replication() {
   settings.replace_after = layout_.replace_after;
   settings.held_wal_bytes = layout_.held_wal_bytes;
   settings.etcd.endpoints = {"http://etcd:1"};
+}
+
+void Cluster::stop_balancing() {
+  config_.moves.automatic = "off";
+  for (SimulatedNode& member : nodes_) member.reload();
+  for (SimulatedRouter& router : routers_) router.reload();
 }
 
 SimulatedNode& Cluster::configure_node() {

@@ -31,6 +31,8 @@ struct Layout {
   bool floods = false;  // if true, a random run ends with a backlog that fills the disks
   /// If true, a random run has long jobs, and its faults often hit a router.
   bool provokes_claims = false;
+  /// If true, the cluster moves shards by itself, with Cluster::kBalancingPeriod.
+  bool balances = false;
   /// If set, changes the configuration before any server starts. It does not list the nodes yet.
   std::function<void(ClusterConfig&)> adjust_config = {};
 
@@ -44,6 +46,8 @@ class Cluster {
   /// The number of shards at the start, and the most that the operator raises it to.
   static constexpr std::uint16_t kShards = 4;
   static constexpr std::uint16_t kMostShards = 6;
+  /// The shortest period that the setting moves.automatic allows.
+  static constexpr std::chrono::seconds kBalancingPeriod{1};
 
   /// Starts the routers r1 and r2 and the nodes, named n1, n2 and so on.
   Cluster(World& world, Network& network, const Layout& layout);
@@ -62,6 +66,8 @@ class Cluster {
   ClusterConfig& config() { return config_; }
   /// Adds the replication settings to the configuration file. Running nodes must reload it.
   void configure_replication();
+  /// Switches automatic moves off, and makes the running servers reload that setting.
+  void stop_balancing();
 
   /// Returns the node that serves the shard, or null.
   SimulatedNode* owner(ShardId shard);

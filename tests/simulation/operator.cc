@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/catalog/replica_sets.h"
 #include "common/monitoring/cluster_health.h"
 
 namespace segue::simulation {
@@ -57,6 +58,14 @@ void Operator::start_changes() {
     if (event != "shard_installed" || !world_.one_in(4)) return;
     world_.after(world_.up_to(10ms), [this] { cancel_moves(); });
   });
+  // Let some commands race with each step of an automatic move.
+  world_.on_event([this](std::string_view event) {
+    if (event != "automatic_move_queued" || !world_.one_in(2)) return;
+    world_.after(world_.up_to(100ms), [this] {
+      rests_until_ = {};
+      if (is_open()) poll_status();
+    });
+  });
 }
 
 void Operator::cancel_moves() {
@@ -97,7 +106,8 @@ void Operator::send_next_request() {
     const bool in_doubt = static_cast<Code>(reply.error().code()) == Code::kCatalogUnavailable;
     if (pauses && !in_doubt) --pauses_in_doubt_[name];
     if (reply.has_error()) {
-      world_.trace(id(), "refused: " + reply.error().text());
+      refusal_ = reply.error().text();
+      world_.trace(id(), "refused: " + refusal_);
       return poll_status();  // the remedy may be up to the operator
     }
     reply_ = reply;
@@ -177,7 +187,21 @@ void Operator::on_status(const v1::ClusterStatusOk& status) {
     growth.add_cancel_drain(joiner.id());
     try_change(growth);
   }
-  if (restless_) try_change(random_change(status));
+  if (restless_ && world_.now() >= rests_until_) change_at_random(status);
+}
+
+void Operator::change_at_random(const v1::ClusterStatusOk& status) {
+  v1::ClusterChange next = random_change(status);
+  // Pins, drains and frequent commands would leave no opportunity for automatic moves.
+  if (cluster_.layout().balances && next.drain().empty() && world_.one_in(2)) {
+    next.Clear();
+    for (const v1::ShardDescription& shard : status.shards()) next.add_release(shard.shard());
+    for (const v1::NodeDescription& member : status.nodes()) {
+      if (member.draining()) next.add_cancel_drain(member.id());
+    }
+    rests_until_ = world_.now() + Cluster::kBalancingPeriod + world_.up_to(3s);
+  }
+  try_change(next);
 }
 
 void Operator::on_queues(const v1::Reply& reply) {
@@ -218,6 +242,12 @@ v1::ClusterChange Operator::random_change(const v1::ClusterStatusOk& status) {
     const bool fresh = cluster_.nodes().size() < kMaxNodes && world_.one_in(2);
     add(fresh ? cluster_.start_node() : world_.pick(cluster_.nodes()), next);
     next.set_rebalance(world_.one_in(2));
+    next.set_keeps_placement(next.rebalance() && world_.one_in(2));
+  } else if (world_.one_in(8)) {
+    next.set_rebalance(true);
+    next.set_keeps_placement(world_.one_in(3));
+  } else if (is_pinned(shard.placement()) && world_.one_in(3)) {
+    next.add_release(shard.shard());
   } else {
     v1::PlannedMove& move = *next.add_move();
     move.set_shard(shard.shard());

@@ -30,6 +30,9 @@ class Operator final : public Client {
   const v1::Reply& reply() const { return reply_; }
   const std::string& bodies() const { return bodies_; }
 
+  /// Returns the last error of these requests, or an empty string if there has been none.
+  const std::string& refusal() const { return refusal_; }
+
   /// Starts making random changes, including ones that must be refused.
   void start_changes();
   void stop_changes() { restless_ = false; }
@@ -55,6 +58,7 @@ class Operator final : public Client {
   void on_status(const v1::ClusterStatusOk& status);
   void on_queues(const v1::Reply& reply);
   v1::ClusterChange random_change(const v1::ClusterStatusOk& status);
+  void change_at_random(const v1::ClusterStatusOk& status);
   static void add(SimulatedNode& joiner, v1::ClusterChange& change);
   void cancel_moves();
   void try_change(const v1::ClusterChange& change);
@@ -64,11 +68,13 @@ class Operator final : public Client {
   // For each queue name, the number of pause requests that may still take effect, because they got
   // no reply or failed with CATALOG_UNAVAILABLE.
   std::map<std::string, int> pauses_in_doubt_;
+  TimePoint rests_until_{};  // makes no random change before then
   bool restless_ = false;
   bool stable_ = false;
   bool recovers_ = false;
   v1::Reply reply_;
   std::string bodies_;
+  std::string refusal_;
   QueueTest expected_;
   int good_listings_ = 0;
 };

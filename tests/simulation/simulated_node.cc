@@ -65,6 +65,7 @@ void SimulatedNode::discard_damaged_directory() {
 void SimulatedNode::reload() {
   if (!is_up() || node_->reactor().is_stopping()) return;
   config_.replication = config_file_.replication;
+  config_.moves = config_file_.moves;
   node_->set_limits(config_);
   wake();
 }
@@ -269,6 +270,18 @@ void SimulatedNode::stall_disk(Duration duration) {
   const std::uint64_t spared = world_.below(3);
   if (spared != 0) wal_busy_until_ = world_.now() + duration;
   if (spared != 1) background_busy_until_ = world_.now() + duration;
+}
+
+bool SimulatedNode::receive(WireMessage& message) {
+  if (!network_.receive(*this, message)) return false;
+  busy_time_ += frame_cost_;
+  return true;
+}
+
+ProcessLoad SimulatedNode::take_load() {
+  const Duration passed = std::max<Duration>(now() - std::exchange(load_taken_at_, now()), 1ns);
+  const std::chrono::duration<double> busy = std::exchange(busy_time_, {});
+  return {.share = std::min(busy / passed, 1.0)};
 }
 
 Result<storage::OpenedDisk> SimulatedNode::open_disk(storage::DiskOptions options,

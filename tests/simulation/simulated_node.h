@@ -36,7 +36,7 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
 
   /// Starts the process unless it is running. A refusal to start is a failure of the simulation.
   void start();
-  /// Makes a running node adopt the replication settings, as SIGHUP would.
+  /// Makes a running node adopt the settings of replication and moves, as SIGHUP would.
   void reload();
   bool is_up() const override { return node_ != nullptr && !files_.halted(); }
   /// Returns true if the process has exited because the node was removed from the cluster.
@@ -74,6 +74,8 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   void stall_background(Duration duration) { background_busy_until_ = world_.now() + duration; }
   /// Adds `delay` to every write of the WAL for `duration`, and slows the background thread too.
   void slow_down_disk(Duration delay, Duration duration) { disk_delay_.set(delay, duration); }
+  /// Sets the time that the node reports as spent on each frame. It does not delay the node.
+  void set_frame_cost(Duration cost) { frame_cost_ = cost; }
   /// Cancels a power cut that has not happened yet.
   void heal() { files_.halt_at(std::uint64_t{1} << 62); }
 
@@ -109,12 +111,13 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   std::unique_ptr<node::RecordStore> open_record_store(const ClusterConfig& /*config*/) override {
     return etcd_.connect(*this);
   }
+  ProcessLoad take_load() override;
 
   bool send(const std::string& route, std::string header,
             const std::vector<SharedBytes>& bodies) override {
     return network_.reply(route, std::move(header), bodies);
   }
-  bool receive(WireMessage& message) override { return network_.receive(*this, message); }
+  bool receive(WireMessage& message) override;
 
   Network& network_;
   Etcd& etcd_;
@@ -129,6 +132,9 @@ class SimulatedNode final : public Host, private node::NodePlatform, private nod
   bool wal_delayed_ = false;  // true once the waiting write has been delayed
   TimePoint down_until_{};
   std::optional<TimePoint> damaged_at_;
+  Duration frame_cost_ = 20us;
+  Duration busy_time_{};  // since `load_taken_at_`
+  TimePoint load_taken_at_{};
   std::uint64_t starts_ = 0;
   std::uint64_t iterations_ = 0;
   bool background_scheduled_ = false;

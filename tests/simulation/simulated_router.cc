@@ -48,6 +48,12 @@ void SimulatedRouter::shut_down() {
   wake();
 }
 
+void SimulatedRouter::reload() {
+  if (!is_up()) return;
+  config_.moves = config_file_.moves;
+  router_->set_limits(config_);
+}
+
 /// Imitates RouterProcess, except that it does not wait for TCP clients to read their last frames.
 void SimulatedRouter::continue_shutdown() {
   const bool is_late = clock_.now() >= *shutdown_deadline_;

@@ -25,6 +25,8 @@ class SimulatedRouter final : public Host, private router::ClientOutput {
   void crash(bool power_loss);
   /// Drains the process as SIGTERM would, and restarts it later.
   void shut_down();
+  /// Makes a running router adopt the settings of moves, as SIGHUP would.
+  void reload();
   /// Requires is_up().
   const router::Router& process() const { return *router_; }
   /// Returns how often the process has started.

@@ -96,7 +96,15 @@ std::string Simulation::browse(const std::string& queue) {
 }
 
 void Simulation::run_random() {
-  const Duration half = cluster_.layout().factor > 0 ? 3s : 2s;
+  const bool balances = cluster_.layout().balances;
+  // Automatic moves need whole periods without a restart or a command, so give them more time.
+  const Duration half = balances ? 4s : cluster_.layout().factor > 0 ? 3s : 2s;
+  if (balances) balancing();
+  if (balances && cluster_.nodes().size() >= Cluster::kShards) {
+    v1::ClusterChange growth;  // gives some nodes a shard that they can spare
+    growth.set_shard_count(Cluster::kMostShards);
+    operator_.change(growth);
+  }
   // Scripted scenarios do without these kinds, because they need to know where messages are.
   for (const QueuePlan::Kind kind : {QueuePlan::kFair, QueuePlan::kStream}) {
     if (!world_.one_in(3)) add_random_queue(kind);
@@ -131,6 +139,8 @@ void Simulation::run_random() {
   world_.clear_observers();
   operator_.stop_changes();
   faults_.stop();
+  // The final checks need shards that stay where they are.
+  if (balances) cluster_.stop_balancing();
   if (cluster_.layout().floods) {
     stop_traffic();
     run_until("the faults end", [this] { return faults_.have_ended(); });

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "tests/simulation/balancing.h"
 #include "tests/simulation/consumer.h"
 #include "tests/simulation/faults.h"
 #include "tests/simulation/flood.h"
@@ -61,6 +62,10 @@ class Simulation {
   /// Returns the client that fills the disks, which starts with the first call.
   Flood& flood() { return flood_ ? *flood_ : flood_.emplace(*this); }
 
+  /// Returns the source of uneven load, which starts with the first call. Requires
+  /// Layout::balances.
+  Balancing& balancing() { return balancing_ ? *balancing_ : balancing_.emplace(world_, cluster_); }
+
   World& world() { return world_; }
   Cluster& cluster() { return cluster_; }
   Operator& admin() { return operator_; }
@@ -99,6 +104,7 @@ class Simulation {
   std::vector<ContestedQueue> contested_;
   std::deque<RoleClient> role_clients_;
   std::optional<Flood> flood_;
+  std::optional<Balancing> balancing_;
   int names_ = 0;
 };
 

@@ -18,7 +18,9 @@ namespace {
 constexpr std::uint64_t kSeedGroups = 16;
 
 Layout single_copy(std::uint64_t seed) {
-  return seed % 3 == 0 ? Layout{.claim_grace = 1s} : Layout{};
+  Layout layout{.balances = seed % 5 < 2};
+  if (seed % 3 == 0) layout.claim_grace = 1s;
+  return layout;
 }
 
 Layout provoking_claims(std::uint64_t seed) {
@@ -40,6 +42,10 @@ class RandomSimulation : public ::testing::TestWithParam<std::uint64_t> {
       std::fflush(stdout);
       Simulation simulation(seed, layout_of(seed));
       simulation.run_random();
+      if (simulation.cluster().layout().balances) {
+        fmt::print("seed {} finished {} of {} automatic moves\n", seed,
+                   simulation.balancing().finished(), simulation.balancing().queued());
+      }
       const std::string& failure = simulation.world().failure();
       // A known limit of restoring etcd from a snapshot.
       if (simulation.world().happened("record_forked") && failure.starts_with("no progress")) {
@@ -69,7 +75,7 @@ TEST(Simulation, ASeedDeterminesTheHistory) {
   std::set<std::uint64_t> histories;
   for (std::uint64_t seed = 1; seed <= 10; ++seed) {
     // Both exist at once, so that any dependence on addresses shows.
-    const Layout layout = seed % 2 == 0 ? Layout::random_replicated(seed) : Layout();
+    const Layout layout = seed % 2 == 0 ? Layout::random_replicated(seed) : single_copy(seed);
     Simulation first(seed, layout);
     Simulation second(seed, layout);
     first.run_random();
@@ -90,13 +96,15 @@ void expect_events(Layout (*layout_of)(std::uint64_t), std::set<std::string> mis
 }
 
 TEST(Simulation, RandomRunsReachTheInterestingEvents) {
-  expect_events(single_copy, {"shard_moved", "node_removed", "power_lost", "wal_torn_tail",
-                              "node_blocked", "keys_passed_a_blocked_resize",
-                              "partitions_shared_a_limit", "claim_succeeded", "claim_failed"});
+  expect_events(single_copy,
+                {"shard_moved", "node_removed", "power_lost", "wal_torn_tail", "node_blocked",
+                 "keys_passed_a_blocked_resize", "partitions_shared_a_limit", "claim_succeeded",
+                 "claim_failed", "automatic_move_finished", "automatic_move_stopped"});
   expect_events(Layout::random_replicated,
                 {"shard_claimed", "shard_handed_over", "replica_out_of_sync", "replica_rebuilding",
                  "replica_removed", "disk_replaced", "placement_frozen", "node_removed",
-                 "replica_catching_up", "node_slow", "flood", "claim_succeeded", "claim_failed"});
+                 "replica_catching_up", "node_slow", "flood", "claim_succeeded", "claim_failed",
+                 "automatic_move_finished", "automatic_move_stopped"});
 }
 
 v1::ClusterChange move_of(ShardId shard, const std::string& target) {
