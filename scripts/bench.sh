@@ -18,7 +18,8 @@ usage: ./dev bench BENCHMARK [OPTION...] [--save]
   encryption          the cost of CURVE
   queues              the memory and recovery time of 100,000 queues
   moves               the pause and speed of a shard move
-  scaling             throughput with 1 to 8 nodes under CPU quotas; needs root
+  scaling             throughput of 8 nodes under CPU quotas, before and after balancing; needs root
+  balancing           the loads of three nodes while automatic moves relieve one; needs root
   sizing              CPU time per message, and the cost of large clusters
   garbage             confirm times during garbage collection
   churn               disk use under random acknowledgements
@@ -57,12 +58,17 @@ case ${1:---help} in
     build release segue_programs
     driver=("${python[@]}" tests/bench/clients.py)
     ;;
+  scaling | balancing)
+    scripts/deps.sh --quiet build test etcd
+    build release segue_programs
+    driver=("${python[@]}" "tests/bench/$1.py")
+    ;;
   mqtt | mqtt-tls | tools)
     scripts/deps.sh --quiet build test
     build release segue_programs
     driver=("${python[@]}" "tests/bench/${1%-tls}.py")
     ;;
-  encryption | queues | moves | scaling | sizing | garbage | churn)
+  encryption | queues | moves | sizing | garbage | churn)
     scripts/deps.sh --quiet build
     build release segue_programs broker_matrix
     driver=(build/release/bin/broker_matrix)

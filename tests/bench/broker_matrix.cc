@@ -33,10 +33,6 @@ constexpr Benchmark kBenchmarks[] = {
      "Moves a shard with 10 MiB, and then with {0} messages of 1 KiB, between two nodes on one "
      "disk.\nThe pause is the longest time from publish to delivery on that shard as it changes "
      "its node."},
-    {"scaling", measure_scaling, 0,
-     "A new cluster with the default settings, in which each node and router is limited to the "
-     "same CPU quota.\nFor each node, 8 queues with random names have a producer and a consumer of "
-     "1 KiB messages, for {1} s.\nAll clients get the same list of routers. Requires root."},
     {"sizing", measure_sizing, 0,
      "CPU time to publish, deliver and acknowledge a message over TCP.\nThen the cost of links and "
      "catalog changes in clusters with 1,024 shards."},

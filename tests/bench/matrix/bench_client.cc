@@ -26,10 +26,9 @@ Result<client::Connection> connect(const TestBed& bed) {
   return std::move(connection.value());
 }
 
-Result<cli::LoadReport> run_load_on(const TestBed& bed, cli::LoadOptions load,
-                                    const std::stop_token& stop) {
-  load.connection.routers = bed.routers();
-  auto report = cli::run_load(load, [&](const std::string&) { return stop.stop_requested(); });
+Result<cli::LoadReport> run_load_on(const TestBed& bed, cli::LoadOptions load) {
+  load.connection.routers = {bed.router()};
+  auto report = cli::run_load(load, [](const std::string&) { return false; });
   if (!report) return failed("the load", report.error());
   if (!report->problem.empty()) return Status(Code::kInternalError, report->problem);
   return std::move(*report);

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <chrono>
-#include <stop_token>
 #include <string>
 
 #include "cli/load/load_generator.h"
@@ -17,10 +16,8 @@ inline constexpr std::chrono::seconds kStepTimeout{300};
 /// Connects to the benchmark cluster's router, allowing 20,000 unconfirmed publishes.
 Result<client::Connection> connect(const TestBed& bed);
 
-/// Runs `load` against all routers of the test bed, until it is done or `stop` is requested. Fails
-/// if any message is rejected or lost.
-Result<cli::LoadReport> run_load_on(const TestBed& bed, cli::LoadOptions load,
-                                    const std::stop_token& stop = {});
+/// Runs `load` against the test bed. Fails if any message is rejected or lost.
+Result<cli::LoadReport> run_load_on(const TestBed& bed, cli::LoadOptions load);
 
 /// Kills the node with SIGKILL and starts it again. Does not wait until it is ready.
 Status restart_node(TestBed& bed);

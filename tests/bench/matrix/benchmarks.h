@@ -31,7 +31,6 @@ struct BenchmarkOptions {
 Status measure_encryption(const BenchmarkOptions& options, Results& results);
 Status measure_queues(const BenchmarkOptions& options, Results& results);
 Status measure_moves(const BenchmarkOptions& options, Results& results);
-Status measure_scaling(const BenchmarkOptions& options, Results& results);
 Status measure_sizing(const BenchmarkOptions& options, Results& results);
 Status measure_garbage(const BenchmarkOptions& options, Results& results);
 Status measure_churn(const BenchmarkOptions& options, Results& results);

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "common/base/check.h"
-
 namespace segue::bench {
 
 void Results::record(const std::string& metric_name, double value) {
@@ -17,12 +15,6 @@ std::string Results::to_json() const {
   nlohmann::ordered_json section = {{"name", name}, {"description", description}, {"plot", plot}};
   for (const Metric& metric : metrics) section["rows"][metric.name]["Segue"] = metric.rounds;
   return section.dump();
-}
-
-double median(std::vector<double> values) {
-  SEGUE_CHECK(!values.empty());
-  std::sort(values.begin(), values.end());
-  return (values[(values.size() - 1) / 2] + values[values.size() / 2]) / 2;
 }
 
 }  // namespace segue::bench

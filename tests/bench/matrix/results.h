@@ -25,7 +25,4 @@ struct Results {
   std::string to_json() const;
 };
 
-/// Returns the median. Requires at least one value.
-double median(std::vector<double> values);
-
 }  // namespace segue::bench

@@ -21,7 +21,7 @@ ScratchDirectory::~ScratchDirectory() {
 }
 
 TestBed::TestBed(const std::string& directory)
-    : scratch_(directory), routers_{cli::free_router_endpoint()} {}
+    : scratch_(directory), router_(cli::free_router_endpoint()) {}
 
 Result<std::unique_ptr<TestBed>> TestBed::start(const std::string& directory,
                                                 const std::string& binaries,
@@ -39,17 +39,12 @@ Result<std::unique_ptr<TestBed>> TestBed::start(const std::string& directory,
 Result<std::unique_ptr<TestBed>> TestBed::start_nodes(const std::string& directory,
                                                       const std::string& binaries,
                                                       std::uint32_t nodes,
-                                                      const std::string& storage,
-                                                      std::uint32_t routers) {
+                                                      const std::string& storage) {
   std::unique_ptr<TestBed> bed(new TestBed(directory));
-  // Each further process has its own loopback address, so all can use r1's port number.
+  // Each node has its own loopback address, so all can use r1's port number.
   const std::string port = bed->router().substr(bed->router().rfind(':') + 1);
-  std::string yaml = "cluster: bench\nrouters:\n";
-  for (std::uint32_t router = 1; router <= routers; ++router) {
-    if (router > 1) bed->routers_.push_back(fmt::format("tcp://127.0.2.{}:{}", router, port));
-    yaml += fmt::format("  - id: r{}\n    endpoint: {}\n", router, bed->routers_.back());
-  }
-  yaml += "nodes:\n";
+  std::string yaml = fmt::format("cluster: bench\nrouters:\n  - id: r1\n    endpoint: {}\nnodes:\n",
+                                 bed->router());
   for (std::uint32_t node = 1; node <= nodes; ++node) {
     yaml += fmt::format("  - id: n{0}\n    endpoint: tcp://127.0.1.{0}:{1}\n", node, port);
   }

@@ -2,7 +2,6 @@
 
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "cli/local_cluster/local_cluster.h"
 #include "common/base/status.h"
@@ -22,7 +21,7 @@ class ScratchDirectory {
   std::string path_;
 };
 
-/// A cluster of routers (r1, r2, ...) and nodes (n1, n2, ...) that confirms after fsync and uses a
+/// A cluster of a router (r1) and nodes (n1, n2, ...) that confirms after fsync and uses a
 /// temporary data directory. Not thread-safe.
 class TestBed {
  public:
@@ -31,17 +30,15 @@ class TestBed {
   static Result<std::unique_ptr<TestBed>> start(const std::string& directory,
                                                 const std::string& binaries,
                                                 const std::string& storage = "");
-  /// Like start(), but with up to 254 nodes and as many routers, which are connected by TCP.
+  /// Like start(), but with up to 254 nodes, which are connected by TCP.
   static Result<std::unique_ptr<TestBed>> start_nodes(const std::string& directory,
                                                       const std::string& binaries,
                                                       std::uint32_t nodes,
-                                                      const std::string& storage = "",
-                                                      std::uint32_t routers = 1);
+                                                      const std::string& storage = "");
   ~TestBed();
 
-  /// These return the endpoint of r1, and those of all routers.
-  const std::string& router() const { return routers_.front(); }
-  const std::vector<std::string>& routers() const { return routers_; }
+  /// Returns the endpoint of r1.
+  const std::string& router() const { return router_; }
   const std::string& directory() const { return scratch_.path(); }
   cli::LocalCluster& cluster() { return *cluster_; }
   /// Returns the process id of a router or node, or -1 if it is not running.
@@ -52,7 +49,7 @@ class TestBed {
   Status launch(const std::string& binaries, const std::string& yaml);
 
   ScratchDirectory scratch_;
-  std::vector<std::string> routers_;
+  std::string router_;
   std::unique_ptr<cli::LocalCluster> cluster_;
 };
 
