@@ -528,6 +528,8 @@ std::string load_text(double load) {
 }
 
 std::string filling_advice(const v1::ClusterStatusOk& cluster) {
+  if (std::ranges::all_of(cluster.nodes(), [](const auto& node) { return node.shards() < 2; }))
+    return "no node has a shard to spare, so add some with `segue shard grow`";
   return cluster.balances_automatically()
              ? "the cluster will move shards there by itself, or at once if you run `segue "
                "rebalance --apply`"

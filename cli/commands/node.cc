@@ -60,7 +60,7 @@ class NodeDrain final : public ChangeCommand {
   void declare_options(OptionTable& options) override {
     options.positional(ids_, {"NODE", "the nodes to drain"});
     options.flag(plan_, {"dry-run", 0, "", "show the moves without starting them"});
-    declare_move_options(options, "stop draining; shards that have moved do not return");
+    declare_move_options(options, "stop draining; the node is then filled like an added one");
   }
 
   client::Status prepare(const v1::ClusterStatusOk& /*cluster*/) override {

@@ -38,7 +38,7 @@ std::string queue_remedy(const AdviceContext& context, const v1::NodeLoad::Shard
     return "Spread its busiest queues over more partitions with x-partitions.";
   return fmt::format("Queue {} in virtual host {} has {} of that shard's messages. {}",
                      in_quotes(queue->name()), in_quotes(queue->vhost()),
-                     load_text(shard.busiest_queue_share()),
+                     percent_text(shard.busiest_queue_share()),
                      is_stream(*queue) ? "A stream has no partitions, so use several streams."
                                        : "Spread it over more partitions with x-partitions.");
 }
@@ -47,7 +47,7 @@ std::string queue_remedy(const AdviceContext& context, const v1::NodeLoad::Shard
 std::string obstacle(const AdviceContext& context, PlacementModel model, NodeNumber busy) {
   const PlacementModel::Node node = model.nodes()[busy];
   for (const std::uint32_t shard : node.shards) model.set_pinned(shard, false);
-  if (MovePlanner(model, {.may_exchange = true}).relieve(busy))
+  if (MovePlanner(model, {.may_exchange = true, .stops_early = true}).relieve(busy))
     return "Its shards could only move if you released their pins with `segue shard release`.";
   const v1::NodeLoad& report = context.operation.reports().at(node.id).load();
   const auto& shards = report.shards();
@@ -55,7 +55,7 @@ std::string obstacle(const AdviceContext& context, PlacementModel model, NodeNum
   const auto busiest = std::ranges::max_element(shards, {}, &v1::NodeLoad::Shard::recent_work);
   const std::string cause =
       fmt::format("No move helps. Its busiest shard is {}, which keeps it {} busy",
-                  busiest->shard(), load_text(busiest->recent_work() * report.recent_cost()));
+                  busiest->shard(), percent_text(busiest->recent_work() * report.recent_cost()));
   if (!busiest->leads())
     return cause + " as a follower. Spread that shard's busiest queues with x-partitions.";
   return fmt::format("{}. {}", cause, queue_remedy(context, *busiest));
@@ -68,14 +68,15 @@ std::string load_advice(const AdviceContext& context, const PlacementModel& mode
   const PlacementModel::Node& node = model.nodes()[busiest];
   if (!model.loads().is_complete() || !is_overloaded(node.load, mean)) return {};
   PlacementModel planned = model;
-  const bool can_move = MovePlanner(planned, {.may_exchange = true}).relieve(busiest);
-  return fmt::format("Node {} is {} busy, and the mean is {}. {}", node.id, load_text(node.load),
-                     load_text(mean),
+  const bool can_move =
+      MovePlanner(planned, {.may_exchange = true, .stops_early = true}).relieve(busiest);
+  return fmt::format("Node {} is {} busy, and the mean is {}. {}", node.id, percent_text(node.load),
+                     percent_text(mean),
                      can_move ? remedy(context, "relieve it") : obstacle(context, model, busiest));
 }
 
 std::string space_advice(PlacementModel model) {
-  MovePlanner planner(model, {});
+  MovePlanner planner(model, {.stops_early = true});
   for (const NodeNumber number : model.receivers()) {
     if (!planner.is_nearly_full(number)) continue;
     const PlacementModel::Node& node = model.nodes()[number];
@@ -84,14 +85,14 @@ std::string space_advice(PlacementModel model) {
     if (planner.moves().empty()) continue;
     return fmt::format(
         "The shards of node {} use {} of its disk space. Run {} to move some of them.", node.id,
-        load_text(share), kCommand);
+        percent_text(share), kCommand);
   }
   return {};
 }
 
 std::string added_node_advice(const AdviceContext& context, const PlacementModel& model) {
   PlacementModel planned = model;
-  MovePlanner planner(planned, {});
+  MovePlanner planner(planned, {.stops_early = true});
   planner.fill(added_nodes(model));
   if (planner.moves().empty()) return {};
   const PlacementModel::Node& node = model.nodes()[planner.moves().front().target];
@@ -104,10 +105,7 @@ std::string added_node_advice(const AdviceContext& context, const PlacementModel
 std::string balance_advice(const AdviceContext& context) {
   const CatalogState& state = context.state;
   if (std::ranges::any_of(state.placements(), &v1::ShardPlacement::has_move) ||
-      std::ranges::any_of(state.members(), [&](const auto& member) {
-        return member.second.state() == v1::NodeMember::STATE_ACTIVE &&
-               !context.operation.reports().contains(member.first);
-      })) {
+      !are_all_up(state.members(), context.operation)) {
     return {};
   }
   const PlacementModel model(state, state.members(), state.placements(), context.operation,

@@ -94,8 +94,8 @@ bool is_overloaded(double load, double mean_load) {
   return load >= kBusyLoad && load >= kOverload * mean_load;
 }
 
-std::string load_text(double load) {
-  return fmt::format("{:.0f} %", 100 * std::min(load, 1.0));
+std::string percent_text(double share) {
+  return fmt::format("{:.0f} %", 100 * std::min(share, 1.0));
 }
 
 bool is_just_after(std::int64_t time_ms, const v1::ChangeClusterOp& operation) {
@@ -136,19 +136,28 @@ void plan_upkeep(PlacementModel& model, const v1::ChangeClusterOp& operation) {
 std::optional<AutomaticMove> next_automatic_move(PlacementModel model,
                                                  const v1::ChangeClusterOp& operation) {
   const double mean = model.mean_load();
-  MovePlanner planner(model, letting_shards_rest(operation));
+  MovePlanner::Options options = letting_shards_rest(operation);
+  options.stops_early = true;
+  MovePlanner planner(model, std::move(options));
   for (const NodeNumber number : overloaded_nodes(model, operation)) {
     const PlacementModel::Node& node = model.nodes()[number];
     const double load = node.load;
     if (!planner.relieve(number)) continue;
     return AutomaticMove{planner.moves().front(),
                          fmt::format("node {} was {} busy, and the mean was {}", node.id,
-                                     load_text(load), load_text(mean))};
+                                     percent_text(load), percent_text(mean))};
   }
   planner.fill(added_nodes(model));
   if (planner.moves().empty()) return std::nullopt;
   const MovePlanner::Move& move = planner.moves().front();
   return AutomaticMove{move, fmt::format("node {} was added", model.nodes()[move.target].id)};
+}
+
+bool are_all_up(const MemberMap& members, const v1::ChangeClusterOp& operation) {
+  return std::ranges::all_of(members, [&](const auto& member) {
+    return member.second.state() != v1::NodeMember::STATE_ACTIVE ||
+           operation.reports().contains(member.first);
+  });
 }
 
 std::string reason_to_give_way(const CatalogState& state, const v1::ChangeClusterOp& operation) {

@@ -33,6 +33,8 @@ struct AutomaticMove {
 std::optional<AutomaticMove> next_automatic_move(PlacementModel model,
                                                  const v1::ChangeClusterOp& operation);
 
+/// Returns true if `operation` has a report from each active member.
+bool are_all_up(const MemberMap& members, const v1::ChangeClusterOp& operation);
 /// Returns why an automatic move must not continue, or an empty string.
 std::string reason_to_give_way(const CatalogState& state, const v1::ChangeClusterOp& operation);
 /// Returns why no automatic move may start now, or an empty string.
@@ -43,7 +45,7 @@ bool is_just_after(std::int64_t time_ms, const v1::ChangeClusterOp& operation);
 
 /// Returns true if the node's load is high enough, and far enough above the mean, to need relief.
 bool is_overloaded(double load, double mean_load);
-/// Returns a load as a text such as "82 %".
-std::string load_text(double load);
+/// Returns a share as a text such as "82 %".
+std::string percent_text(double share);
 
 }  // namespace segue

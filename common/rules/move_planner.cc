@@ -19,7 +19,7 @@ constexpr double kNegligibleLoad = 0.01;
 constexpr double kCopyCost = 4;
 constexpr double kCopyCostBytes = 256 << 20;
 constexpr double kCatalogCost = 8;
-// The planner runs on an event loop. With this limit it takes about 0.1 s at most.
+// The planner runs on an event loop, so the search for relief is limited.
 constexpr std::int64_t kMaxCandidates = 1'000'000;
 constexpr std::size_t kMaxDetours = 16;
 
@@ -83,22 +83,29 @@ bool MovePlanner::keeps_load_even(const Candidate& candidate) const {
          candidate.effect.target_load <= std::max(even_load_, unchanged);
 }
 
+bool MovePlanner::may_leave(std::uint32_t number, NodeNumber source) const {
+  const PlacementModel::Shard& shard = model_.shards()[number];
+  // A node without shards would count as newly added, and be filled again.
+  return node(source).shards.size() > 1 && shard.source == source && !shard.is_pinned &&
+         !(options_.rests && options_.rests(shard));
+}
+
+bool MovePlanner::may_arrive(const Move& move) const {
+  if (node(move.target).is_avoided) return false;
+  return model_.has_copy(move.shard, move.target) ||
+         (model_.fits(move.shard, move.target) &&
+          stays_below_full(move.target, bytes_of(move.shard)));
+}
+
 std::vector<MovePlanner::Candidate> MovePlanner::candidates(
     NodeNumber source, const std::vector<NodeNumber>& targets) {
   std::vector<Candidate> found;
-  // A node without shards would count as newly added, and be filled again.
-  if (node(source).shards.size() < 2) return found;
-  for (const std::uint32_t number : node(source).shards) {
-    const PlacementModel::Shard& shard = model_.shards()[number];
-    if (shard.source != source || shard.is_pinned || (options_.rests && options_.rests(shard)))
-      continue;
+  for (const std::uint32_t shard : node(source).shards) {
+    if (!may_leave(shard, source)) continue;
     budget_ -= std::ssize(targets);
     for (const NodeNumber target : targets) {
-      if (target == source || node(target).is_avoided) continue;
-      if (model_.has_copy(number, target) ||
-          (model_.fits(number, target) && stays_below_full(target, shard.bytes))) {
-        found.push_back({{number, target}, model_.effect_of(number, target)});
-      }
+      if (target != source && may_arrive({shard, target}))
+        found.push_back({{shard, target}, model_.effect_of(shard, target)});
     }
   }
   return found;
@@ -173,7 +180,14 @@ bool MovePlanner::move_through(NodeNumber source, double limit) {
 bool MovePlanner::relieve(NodeNumber source) {
   const double before = node(source).load;
   const std::size_t earlier_moves = moves_.size();
+  const auto is_worthwhile = [&] {
+    double peak = node(source).load;
+    for (const Move& move : moves_ | std::views::drop(earlier_moves))
+      peak = std::max(peak, node(move.target).load);
+    return moves_.size() > earlier_moves && peak <= (1 - kMinRelief) * before;
+  };
   while (node(source).load > even_load_ && has_budget()) {
+    if (options_.stops_early && is_worthwhile()) return true;
     // A node with many shards can only be relieved in small steps.
     const double step =
         std::min(kNegligibleLoad, 0.5 / static_cast<double>(node(source).shards.size() + 1));
@@ -184,11 +198,8 @@ bool MovePlanner::relieve(NodeNumber source) {
       break;
     }
   }
-  double peak = node(source).load;
-  const auto made = moves_ | std::views::drop(earlier_moves);
-  for (const Move& move : made) peak = std::max(peak, node(move.target).load);
-  if (peak <= (1 - kMinRelief) * before && moves_.size() > earlier_moves) return true;
-  for (const Move& move : made) undo(move);
+  if (is_worthwhile()) return true;
+  for (const Move& move : moves_ | std::views::drop(earlier_moves)) undo(move);
   moves_.resize(earlier_moves);
   return false;
 }
@@ -211,7 +222,7 @@ void MovePlanner::relieve_all(const std::function<bool(NodeNumber)>& is_overload
 // ---- Bytes and counts
 
 void MovePlanner::free_space(NodeNumber source) {
-  while (node(source).bytes > byte_limit(source)) {
+  while (node(source).bytes > byte_limit(source) && has_budget() && !has_enough_moves()) {
     const std::uint64_t excess = node(source).bytes - byte_limit(source);
     // Small shards beside a huge one are not worth moving.
     const std::uint64_t least_bytes =
@@ -239,25 +250,30 @@ bool MovePlanner::give_one(NodeNumber target) {
     return std::pair(node(source).shards.size(), node(source).bytes);
   });
   // Leave the exclusive queues spread over the nodes, and copy as little as possible.
-  const auto rank = [this](const Candidate& one) {
-    const PlacementModel::Shard& shard = model_.shards()[one.move.shard];
-    return std::tuple(shard.holds_exclusive_queues, one.effect.replaced.has_value(), shard.bytes);
+  const auto rank = [&](std::uint32_t shard) {
+    return std::tuple(model_.shards()[shard].holds_exclusive_queues,
+                      !model_.has_copy(shard, target), bytes_of(shard));
   };
   for (const NodeNumber source : sources) {
     if (node(source).shards.size() < node(target).shards.size() + 2) break;
-    std::vector<Candidate> found = candidates(source, {target});
-    std::erase_if(found, [this](const Candidate& one) {
-      return !keeps_bytes_even(one.move) || !keeps_load_even(one);
-    });
-    if (found.empty()) continue;
-    make(std::ranges::min(found, {}, rank).move);
+    std::optional<Move> best;
+    for (const std::uint32_t shard : node(source).shards) {
+      const Move move{shard, target};
+      if ((!best || rank(shard) < rank(best->shard)) && may_leave(shard, source) &&
+          may_arrive(move) && keeps_bytes_even(move) &&
+          keeps_load_even({move, model_.effect_of(shard, target)})) {
+        best = move;
+      }
+    }
+    if (!best) continue;
+    make(*best);
     return true;
   }
   return false;
 }
 
 void MovePlanner::fill(std::vector<NodeNumber> targets) {
-  while (!targets.empty()) {
+  while (!targets.empty() && !has_enough_moves()) {
     const NodeNumber emptiest = std::ranges::min(targets, {}, [this](NodeNumber target) {
       return std::pair(node(target).shards.size(), node(target).bytes);
     });

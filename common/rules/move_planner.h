@@ -26,6 +26,9 @@ class MovePlanner {
     std::function<bool(const PlacementModel::Shard&)> rests = nullptr;
     /// If true, relieve() may exchange two shards. Either move alone would make a node busier.
     bool may_exchange = false;
+    /// If true, each function stops as soon as its moves are worth making. This shows cheaply
+    /// whether a plan exists, and how it begins.
+    bool stops_early = false;
   };
 
   /// Assigns shards in `model`, which must outlive the planner.
@@ -69,6 +72,9 @@ class MovePlanner {
   /// Returns true if the move does not give its target more than an even load.
   bool keeps_load_even(const Candidate& candidate) const;
 
+  bool may_leave(std::uint32_t shard, NodeNumber source) const;
+  bool may_arrive(const Move& move) const;
+  bool has_enough_moves() const { return options_.stops_early && !moves_.empty(); }
   /// Returns the permitted moves from `source` to any of `targets`.
   std::vector<Candidate> candidates(NodeNumber source, const std::vector<NodeNumber>& targets);
   /// Returns the move from `source` that gains most for its cost, among those that leave both

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -23,6 +24,7 @@
 namespace segue {
 namespace {
 
+constexpr double kRoundingError = 1e-9;
 constexpr const char* kNoReceivers = "all nodes that could receive shards are down; start one";
 
 Status check_shard_exists(const CatalogState& state, std::uint32_t shard) {
@@ -176,9 +178,14 @@ class PlacementChange {
     const auto is_there = [&](std::uint32_t shard) {
       return model_.shards()[shard].source == node;
     };
-    if (!planned.receives || !std::ranges::all_of(planned.shards, is_there)) return false;
-    return (has_filled_nodes_ && !planned.is_avoided) ||
-           planned.shards.size() * model_.receivers().size() >= placements_.size();
+    if (planned.is_avoided || !std::ranges::all_of(planned.shards, is_there) ||
+        !are_all_up(members_, operation_)) {
+      return false;
+    }
+    PlacementModel model = model_;
+    MovePlanner planner(model, {.stops_early = true});
+    planner.fill({node});
+    return planner.moves().empty();
   }
 
   /// Returns true if the set of active nodes changes.
@@ -209,7 +216,14 @@ class PlacementChange {
     const auto pin = pins_.find(number);
     if (pin != pins_.end() && (!pin->second || shard.source == shard.destination))
       record.set_pinned(pin->second);
-    if (shard.source == shard.destination) return record.clear_move();
+    if (shard.source == shard.destination) {
+      // A move that has only given way may start again soon. One that was cancelled by name rests.
+      if (has_automatic_move(record) && !std::ranges::contains(change_.cancel_move(), number)) {
+        record.clear_move_queued_ms();
+        record.clear_move_reason();
+      }
+      return record.clear_move();
+    }
 
     const std::uint64_t rate = rate_for(record);
     const std::string& target = id_of(shard.destination);
@@ -256,10 +270,11 @@ class PlacementChange {
       if (!model_.nodes()[node].receives && !operation_.reports().contains(id_of(node))) continue;
       v1::PlannedLoad& load = *plan.add_loads();
       const double before = model_.loads().measured(node);
-      const double change = model_.nodes()[node].load - unmoved.nodes()[node].load;
+      const double planned = model_.nodes()[node].load;
+      const bool changes = std::abs(planned - unmoved.nodes()[node].load) > kRoundingError;
       load.set_node(id_of(node));
       load.set_before(static_cast<float>(std::min(before, 1.0)));
-      load.set_after(static_cast<float>(std::clamp(before + change, 0.0, 1.0)));
+      load.set_after(static_cast<float>(std::clamp(changes ? planned : before, 0.0, 1.0)));
     }
   }
 
@@ -312,7 +327,6 @@ class PlacementChange {
     if (!reason_to_wait(state_, operation_, refusing_).empty() || !model_.loads().is_complete())
       return;
     const std::optional<AutomaticMove> next = next_automatic_move(model_, operation_);
-    has_filled_nodes_ = !next;
     if (!next) return;
     model_.assign(next->move.shard, next->move.target);
     automatic_reason_ = next->reason;
@@ -395,7 +409,6 @@ class PlacementChange {
     } else {
       plan_rebalance(model_);
     }
-    has_filled_nodes_ = true;
     return {};
   }
 
@@ -411,8 +424,6 @@ class PlacementChange {
   // The shards that this change pins or releases.
   std::map<std::uint32_t, bool> pins_;
   std::string automatic_reason_;
-  // True if the plan gives the added nodes all the shards that they can take.
-  bool has_filled_nodes_ = false;
 };
 
 }  // namespace
