@@ -28,6 +28,15 @@ class RandomCluster : public ModelCluster {
       : RandomCluster(random, uneven, random.below(2) == 0 ? 0 : 2 + random.below(2)) {}
 
   std::string any_node() { return name(random_.below(nodes.size())); }
+  /// Returns each node's load and disk usage, for the message of a failure.
+  std::string describe() const {
+    std::string text = "\n";
+    for (const auto& [id, used] : usage()) {
+      text += fmt::format("{}: load {:.3f}, {} of {} MiB, {} shards\n", id, used.demand,
+                          used.bytes >> 20, nodes.at(id).disk_bytes >> 20, count_on(id));
+    }
+    return text;
+  }
   std::size_t zones_of(std::uint32_t shard) const {
     std::set<std::string> zones;
     for (const std::string& id : holders(shard))
@@ -124,8 +133,12 @@ TEST(MovePlannerProperty, NoCommandOrRoundUndoesARebalance) {
     // Another rebalance may gain more, because it can move the same shards again.
     const double peak = cluster.peak_demand();
     const auto is_back = [&](const auto& move) { return move.second == before[move.first].node(); };
-    if (std::ranges::any_of(cluster.carry_out(kRebalance), is_back)) {
-      EXPECT_LE(cluster.peak_demand(), 1.02 * peak);
+    const std::string between = cluster.describe();
+    const Moves second = cluster.carry_out(kRebalance);
+    if (std::ranges::any_of(second, is_back)) {
+      EXPECT_LE(cluster.peak_demand(), 1.02 * peak)
+          << testing::PrintToString(moves) << between << testing::PrintToString(second)
+          << cluster.describe();
     }
   });
 }

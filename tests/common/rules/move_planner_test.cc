@@ -157,7 +157,9 @@ TEST(MovePlanner, PrefersAHandoverAndStatesTheReplicas) {
   ModelCluster cluster(4, 8, 2);
   for (const std::uint32_t shard : {1, 5}) cluster.place(shard, {"n2", shard == 1 ? "n3" : "n4"});
   for (ModelCluster::Shard& shard : cluster.shards) shard.bytes = 100 * kOneMiB;
-  cluster.set_work_on("n2", 0.4);
+  // With this much other work, n2 can stay a follower of its shards and still be near the mean.
+  cluster.shards[4].work = 0.3;
+  cluster.set_work_on("n2", 0.35);
   const std::optional<std::uint32_t> shard = cluster.round();
   ASSERT_TRUE(shard);
   const v1::ShardMove& move = cluster.record(*shard).move();
