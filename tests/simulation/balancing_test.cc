@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <functional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/catalog/replica_sets.h"
@@ -42,6 +43,13 @@ std::string placement_text(const v1::ClusterStatusOk& status) {
   return text;
 }
 
+/// Returns true if the shard moves, or if a cancelled move has yet to be rolled back.
+bool is_unsettled(const v1::ShardDescription& shard) {
+  const v1::ReplicaSet& set = newest_replica_set(shard);
+  return is_moving(shard) || shard.node() != home_node(shard.placement()) ||
+         std::cmp_greater(set.replicas_size(), set.factor());
+}
+
 /// Imitates `segue backup --online`.
 class Backup {
  public:
@@ -52,7 +60,7 @@ class Backup {
     do {
       ask_for(simulation_, "interrupts_balancing: true");
       before = status_of(simulation_);
-    } while (std::ranges::any_of(before.shards(), is_moving) && is_healthy());
+    } while (std::ranges::any_of(before.shards(), is_unsettled) && is_healthy());
     for (const v1::NodeDescription& node : before.nodes()) nodes_.push_back(node.id());
     std::ranges::stable_partition(
         nodes_, [&](const std::string& node) { return node != before.catalog_leader(); });
