@@ -19,7 +19,7 @@ def image(title: str, legend: list[str], scale: list[str], parts: list[str]) -> 
     """Returns `parts` over a grid, whose lines have the labels in `scale` from the bottom up."""
     head = ["<svg xmlns='http://www.w3.org/2000/svg' width='640' height='290' font-family='sans-serif' font-size='13'>",
             "<rect width='640' height='290' fill='white'/>", text(LEFT, 20, title, "start")]
-    head += [text(LEFT + 70 * index, 40, name, "start", COLORS[index]) for index, name in enumerate(legend)]
+    head += [text(LEFT + 185 * index, 40, name, "start", COLORS[index]) for index, name in enumerate(legend)]
     for index, label in enumerate(scale):
         y = height(index / (len(scale) - 1))
         head += [f"<path d='M{LEFT} {y:.0f}H{RIGHT}' stroke='#ddd'/>", text(LEFT - 8, y + 4, label, "end")]

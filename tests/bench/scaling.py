@@ -4,6 +4,7 @@
 import argparse
 import contextlib
 import json
+import math
 import re
 import subprocess
 import sys
@@ -29,6 +30,11 @@ WARM_UP_SECONDS = 3
 SATURATED = 0.9
 ATTEMPTS = 4
 REBALANCES = 3
+# Near saturation, a node with little work spends its spare time on smaller batches, and so looks almost as busy as the
+# hot one. The second rebalance therefore runs at this share of the highest rate, once the loads reflect that.
+CALM_SHARE = 0.25
+CALM_SECONDS = 30
+STAGES = ["before", "balanced at full load", "balanced at a quarter"]
 DESCRIPTION = (
     "The highest total rate that eight nodes keep up with, as a multiple of one node's rate with the same queues and "
     "CPU quota. The last row instead compares three nodes with unequal quotas to three with equal ones. Each queue "
@@ -109,8 +115,8 @@ def running(percents: list[int], weights: dict[str, float], replicas: int | None
         yield Run(cluster, load, weights)
 
 
-def measure_rates(runs: list[Run], seconds: float) -> list[float] | None:
-    """Returns the messages per second of each run during the same time, or None if the nodes were not the limit."""
+def measure_rates(runs: list[Run], seconds: float) -> tuple[list[float], bool]:
+    """Returns the messages per second of each run during the same time, and whether the nodes were the limit."""
     time.sleep(WARM_UP_SECONDS)
     for _ in range(ATTEMPTS):
         before = [(run.load.delivered, run.cluster.quota_seconds()) for run in runs]
@@ -123,9 +129,18 @@ def measure_rates(runs: list[Run], seconds: float) -> list[float] | None:
             busiest.append(max(uses))
             log(f"    {rates[-1]:9,.0f} messages/s with {' '.join(f'{use:.0%}' for use in uses)} of the quotas")
         if min(busiest) >= SATURATED:
-            return rates
+            return rates, True
         log("    discarded: no node was saturated, so the load generator, the router or the machine was the limit")
-    return None
+    return rates, False
+
+
+def rebalance(runs: list[Run], seconds: float) -> None:
+    for attempt in range(REBALANCES):
+        time.sleep(seconds if attempt else 0)  # lets the nodes measure the new placement
+        moves = sum(run.rebalance() for run in runs)
+        log(f"    shards moved: {moves}")
+        if not moves:
+            return
 
 
 def measure(case: Case, number: int, seconds: float) -> dict[str, float | None]:
@@ -135,21 +150,24 @@ def measure(case: Case, number: int, seconds: float) -> dict[str, float | None]:
     # Run both clusters at once, so that changes in the machine's speed affect both.
     with running(case.percents, weights, case.replicas) as run, running(case.reference, weights) as reference:
 
-        def record(stage: str) -> None:
-            rates = measure_rates([run, reference], seconds)
-            columns[f"3 replicas, {stage}" if case.replicas else stage] = rates and rates[0] / rates[1]
-            if not case.replicas:
-                columns[f"{stage}, calculated"] = run.capacity() / reference.capacity()
+        def record(stage: str) -> list[float]:
+            rates, is_valid = measure_rates(runs, seconds)
+            columns[f"3 replicas, {stage}" if case.replicas else stage] = rates[0] / rates[1] if is_valid else None
+            log(f"    {stage}: the leaders' shares allow {run.capacity() / reference.capacity():.3g}")
+            return rates
 
-        record("before")
-        for attempt in range(REBALANCES):
-            time.sleep(seconds if attempt else 0)  # lets the nodes measure the new placement
-            moves = run.rebalance() + reference.rebalance()
-            log(f"    moved {moves} shards")
-            if not moves:
-                break
-        record("after")
+        runs = [run, reference]
+        record(STAGES[0])
+        rebalance(runs, seconds)
+        for one, rate in zip(runs, record(STAGES[1]), strict=True):
+            one.load.set_rate(CALM_SHARE * rate)
+        time.sleep(CALM_SECONDS)
+        rebalance(runs, seconds)
+        for one in runs:
+            one.load.set_rate(math.inf)
+        record(STAGES[2])
         if not case.replicas:
+            columns["final placement, calculated"] = run.capacity() / reference.capacity()
             columns["best possible, calculated"] = run.best_capacity() / reference.best_capacity()
     return columns
 
@@ -175,7 +193,7 @@ def main() -> None:
                 for column, value in columns.items():
                     rows.setdefault(case.row, {}).setdefault(column, []).append(value)
     plot = bar_plot("The work of eight nodes without replicas, in single nodes. Bars: median. Dots: every round.",
-                    {mix: rows[mix] for mix in MIXES if mix in rows}, ["before", "after", "best possible, calculated"])
+                    {mix: rows[mix] for mix in MIXES if mix in rows}, STAGES)
     print(json.dumps({"name": "scaling", "description": DESCRIPTION.format(**vars(options)), "rows": rows,
                       "plot": plot}))
 
