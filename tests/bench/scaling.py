@@ -192,7 +192,7 @@ def main() -> None:
                 log(f"    {columns}")
                 for column, value in columns.items():
                     rows.setdefault(case.row, {}).setdefault(column, []).append(value)
-    plot = bar_plot("The work of eight nodes without replicas, in single nodes. Bars: median. Dots: every round.",
+    plot = bar_plot("Eight nodes without replicas, in single nodes. Bars: median. Dots: rounds.",
                     {mix: rows[mix] for mix in MIXES if mix in rows}, STAGES)
     print(json.dumps({"name": "scaling", "description": DESCRIPTION.format(**vars(options)), "rows": rows,
                       "plot": plot}))
