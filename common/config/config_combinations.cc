@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <map>
 
-#include "common/config/config_reader.h"
 #include "common/config/automatic_moves.h"
+#include "common/config/config_reader.h"
 #include "common/config/config_values.h"
 #include "common/config/listeners.h"
 #include "common/text/number_format.h"

@@ -182,9 +182,34 @@ TEST(BalanceRules, ARunningMoveGivesWay) {
     const std::optional<std::uint32_t> shard = cluster.round();
     ASSERT_TRUE(shard);
     event(cluster);
-    EXPECT_FALSE(cluster.round()) << name;
+    // A command cancels the move itself. Any other event needs a round.
+    if (interruptions().contains(name)) cluster.round();
     EXPECT_FALSE(cluster.record(*shard).has_move()) << name;
   }
+}
+
+TEST_F(BalanceRulesTest, AShardRestsAfterACancelButNotAfterGivingWay) {
+  const std::optional<std::uint32_t> shard = cluster_.round();
+  ASSERT_TRUE(shard);
+  ASSERT_TRUE(cluster_.change("interrupts_balancing: true"));
+  cluster_.now += kPeriod;
+  EXPECT_EQ(cluster_.round(), shard);
+  ASSERT_TRUE(cluster_.change("cancel_move: " + std::to_string(*shard)));
+  cluster_.now += kPeriod;
+  EXPECT_NE(cluster_.round(), shard);
+}
+
+TEST(BalanceRules, ResumesAFillWhenTheShardsHaveRested) {
+  ModelCluster cluster(2, 12, 1);
+  for (const char* text :
+       {"add {id: 'n3' endpoint: 'ipc://n3'} drain: 'n1'", "add {id: 'n4' endpoint: 'ipc://n4'}"}) {
+    ASSERT_TRUE(cluster.change(text));
+    cluster.finish_moves();
+  }
+  cluster.run_rounds(3);
+  EXPECT_LT(cluster.count_on("n4"), 4);
+  cluster.run_rounds(6);
+  EXPECT_EQ(cluster.count_on("n4"), 4);
 }
 
 TEST_F(BalanceRulesTest, ADryRunOrARefusedChangeLeavesTheMoveAlone) {

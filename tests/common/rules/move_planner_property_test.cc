@@ -134,8 +134,12 @@ TEST(MovePlannerProperty, NoCommandOrRoundUndoesARebalance) {
     const double peak = cluster.peak_demand();
     const auto is_back = [&](const auto& move) { return move.second == before[move.first].node(); };
     const std::string between = cluster.describe();
+    // Relieving a nearly full disk comes before the load.
+    const bool needs_space = std::ranges::any_of(cluster.usage(), [&](const auto& node) {
+      return node.second.bytes > cluster.nodes[node.first].disk_bytes / 10 * 7;
+    });
     const Moves second = cluster.carry_out(kRebalance);
-    if (std::ranges::any_of(second, is_back)) {
+    if (!needs_space && std::ranges::any_of(second, is_back)) {
       EXPECT_LE(cluster.peak_demand(), 1.02 * peak)
           << testing::PrintToString(moves) << between << testing::PrintToString(second)
           << cluster.describe();
@@ -172,6 +176,7 @@ TEST(MovePlannerProperty, KeepsPinsZonesAndDiskSpaceAndEmptiesNoNode) {
     const std::vector<v1::ShardPlacement> placements = cluster.state().placements();
     const std::map<std::string, ModelCluster::Usage> before = cluster.usage();
     std::vector<std::size_t> zones;
+    zones.reserve(placements.size());
     for (const v1::ShardPlacement& record : placements)
       zones.push_back(cluster.zones_of(record.shard()));
     cluster.run_rounds(1);
