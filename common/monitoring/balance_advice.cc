@@ -71,7 +71,7 @@ std::string load_advice(const AdviceContext& context, const PlacementModel& mode
   const bool can_move =
       MovePlanner(planned, {.may_exchange = true, .stops_early = true}).relieve(busiest);
   return fmt::format("Node {} is {} busy, and the mean is {}. {}", node.id, percent_text(node.load),
-                     percent_text(mean),
+                     percent_text(model.loads().measured_mean()),
                      can_move ? remedy(context, "relieve it") : obstacle(context, model, busiest));
 }
 

@@ -135,7 +135,7 @@ void plan_upkeep(PlacementModel& model, const v1::ChangeClusterOp& operation) {
 
 std::optional<AutomaticMove> next_automatic_move(PlacementModel model,
                                                  const v1::ChangeClusterOp& operation) {
-  const double mean = model.mean_load();
+  const double mean = model.loads().measured_mean();
   MovePlanner::Options options = letting_shards_rest(operation);
   options.stops_early = true;
   MovePlanner planner(model, std::move(options));

@@ -271,10 +271,13 @@ class PlacementChange {
       v1::PlannedLoad& load = *plan.add_loads();
       const double before = model_.loads().measured(node);
       const double planned = model_.nodes()[node].load;
-      const bool changes = std::abs(planned - unmoved.nodes()[node].load) > kRoundingError;
+      const double change = planned - unmoved.nodes()[node].load;
+      // In a quiet cluster, the measured load is mostly overhead, which no move takes along.
+      const bool is_replaced = !model_.loads().is_busy() && std::abs(change) > kRoundingError;
       load.set_node(id_of(node));
       load.set_before(static_cast<float>(std::min(before, 1.0)));
-      load.set_after(static_cast<float>(std::clamp(changes ? planned : before, 0.0, 1.0)));
+      load.set_after(
+          static_cast<float>(std::clamp(is_replaced ? planned : before + change, 0.0, 1.0)));
     }
   }
 

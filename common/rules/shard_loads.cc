@@ -12,6 +12,7 @@ namespace {
 constexpr double kMinPlannedWork = 1000;
 // Below this load, a node's wake-ups and syncs cost more than its messages.
 constexpr double kMinTrustedLoad = 0.25;
+constexpr double kSaturatedLoad = 0.85;
 // A higher cost may only mean that the target has other kinds of messages.
 constexpr double kMaxAssumedSlowdown = 2;
 
@@ -29,6 +30,7 @@ ShardLoads::ShardLoads(const v1::ChangeClusterOp& operation, const std::vector<s
     read(number, found->second.load(), span);
     const Node& node = nodes_[number];
     is_busy_ |= node.measured >= kMinTrustedLoad;
+    measured_mean_ += node.measured / static_cast<double>(operation.reports().size());
     busy_cores += node.measured * node.cores;
     work += node.work;
     shard_work += node.work - kIdleWork;
@@ -37,6 +39,21 @@ ShardLoads::ShardLoads(const v1::ChangeClusterOp& operation, const std::vector<s
   // A quiet node has no measured cost to speak of, so use the cluster's average instead.
   for (Node& node : nodes_) {
     if (work > 0 && (!is_busy_ || node.cost == 0)) node.cost = busy_cores / work / node.cores;
+  }
+  if (is_busy_) discount_small_batches();
+}
+
+void ShardLoads::discount_small_batches() {
+  const Node busiest = std::ranges::max(nodes_, {}, &Node::measured);
+  if (busiest.measured < kSaturatedLoad) return;
+  // A node with half of the work can be 75 % busy, because it spends its spare time on smaller
+  // batches. So price its work like the busiest node's. It may also be a slower machine, so limit
+  // the discount, and give none to a node that is just as busy.
+  for (Node& node : nodes_) {
+    const double common_cost = busiest.cost * busiest.cores / node.cores;
+    if (node.measured > 0)
+      node.cost =
+          std::clamp(common_cost, node.cost * (node.measured / busiest.measured), node.cost);
   }
 }
 
@@ -75,9 +92,10 @@ double ShardLoads::cost_after_move(const Shard& shard, const Node& target) const
   // look slow, and would otherwise be passed from node to node for ever.
   const Node& source = nodes_[shard.leader];
   const double cost = source.cost * source.cores / target.cores;
-  if (!is_busy_ || source.measured == 0) return cost;
+  if (!is_busy_ || source.measured == 0 || target.measured == 0 || &source == &target) return cost;
   // An idler node has smaller batches, which explains a part of its higher cost.
-  const double own = target.cost * std::sqrt(std::min(1.0, target.measured / source.measured));
+  const double own =
+      target.measured / target.work * std::sqrt(std::min(1.0, target.measured / source.measured));
   return std::clamp(own, cost, kMaxAssumedSlowdown * cost);
 }
 

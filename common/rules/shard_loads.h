@@ -29,6 +29,8 @@ class ShardLoads {
 
   /// Returns the load that the node has reported for its present shards.
   double measured(std::size_t node) const { return nodes_[node].measured; }
+  /// Returns the average of measured() over the nodes that have reported.
+  double measured_mean() const { return measured_mean_; }
   /// Returns the load of the node without any shard.
   double idle(std::size_t node) const;
   double as_leader(std::size_t shard, std::size_t node) const;
@@ -39,6 +41,7 @@ class ShardLoads {
   struct Node {
     double measured = 0;
     double work = 0;
+    /// The cost to plan with, which may be below measured / work.
     double cost = 0;
     /// The part of a core that the event loop can use.
     double cores = 1;
@@ -52,11 +55,14 @@ class ShardLoads {
   };
 
   void read(std::size_t number, const v1::NodeLoad& report, Span span);
+  /// Lowers the cost of the nodes that only look nearly as busy as a saturated one.
+  void discount_small_batches();
   /// Returns the load that a unit of the shard's work would cause on a node that takes it over.
   double cost_after_move(const Shard& shard, const Node& target) const;
 
   std::vector<Node> nodes_;
   std::vector<Shard> shards_;
+  double measured_mean_ = 0;
   bool has_work_ = false;
   bool is_busy_ = false;
 };

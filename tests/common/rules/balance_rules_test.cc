@@ -199,10 +199,19 @@ TEST_F(BalanceRulesTest, AShardRestsAfterACancelButNotAfterGivingWay) {
   EXPECT_NE(cluster_.round(), shard);
 }
 
+TEST(BalanceRules, RelievesASaturatedNodeAlthoughTheOthersLookNearlyAsBusy) {
+  ModelCluster cluster(4, 32, 0);
+  cluster.load_exponent = 0.35;
+  for (const char* node : {"n1", "n3", "n4"}) cluster.set_work_on(node, 0.06);
+  cluster.set_work_on("n2", 0.12);
+  cluster.carry_out("rebalance: true");
+  EXPECT_LE(cluster.count_on("n2"), 6);
+}
+
 TEST(BalanceRules, ResumesAFillWhenTheShardsHaveRested) {
-  ModelCluster cluster(2, 12, 1);
+  ModelCluster cluster(2, 12, 0);
   for (const char* text :
-       {"add {id: 'n3' endpoint: 'ipc://n3'} drain: 'n1'", "add {id: 'n4' endpoint: 'ipc://n4'}"}) {
+       {"add {id: 'n3' endpoint: 'ipc://n3'} drain: 'n2'", "add {id: 'n4' endpoint: 'ipc://n4'}"}) {
     ASSERT_TRUE(cluster.change(text));
     cluster.finish_moves();
   }
