@@ -134,7 +134,8 @@ void Reactor::sample_load() {
   std::vector<LoadMeter::ShardSample> work = parts_.memory.take_work();
   // Discard the first reading, because it includes the replay of the log.
   if (const auto previous = std::exchange(load_sampled_at_, now_))
-    parts_.load.add({now_ - *previous, process.share, process.cpu_quota, std::move(work)});
+    parts_.load.add(
+        {now_ - *previous, process.share, process.cpu_quota, process.wakeups, std::move(work)});
 }
 
 void Reactor::sample_declare_waits() {

@@ -70,7 +70,8 @@ std::string load_advice(const AdviceContext& context, const PlacementModel& mode
   PlacementModel planned = model;
   const bool can_move =
       MovePlanner(planned, {.may_exchange = true, .stops_early = true}).relieve(busiest);
-  return fmt::format("Node {} is {} busy, and the mean is {}. {}", node.id, percent_text(node.load),
+  return fmt::format("Node {} is {} busy, and the mean is {}. {}", node.id,
+                     percent_text(model.loads().measured(busiest)),
                      percent_text(model.loads().measured_mean()),
                      can_move ? remedy(context, "relieve it") : obstacle(context, model, busiest));
 }

@@ -141,7 +141,7 @@ std::optional<AutomaticMove> next_automatic_move(PlacementModel model,
   MovePlanner planner(model, std::move(options));
   for (const NodeNumber number : overloaded_nodes(model, operation)) {
     const PlacementModel::Node& node = model.nodes()[number];
-    const double load = node.load;
+    const double load = model.loads().measured(number);
     if (!planner.relieve(number)) continue;
     return AutomaticMove{planner.moves().front(),
                          fmt::format("node {} was {} busy, and the mean was {}", node.id,

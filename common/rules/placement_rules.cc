@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cmath>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -24,7 +23,6 @@
 namespace segue {
 namespace {
 
-constexpr double kRoundingError = 1e-9;
 constexpr const char* kNoReceivers = "all nodes that could receive shards are down; start one";
 
 Status check_shard_exists(const CatalogState& state, std::uint32_t shard) {
@@ -269,15 +267,10 @@ class PlacementChange {
     for (NodeNumber node = 0; node < model_.nodes().size(); ++node) {
       if (!model_.nodes()[node].receives && !operation_.reports().contains(id_of(node))) continue;
       v1::PlannedLoad& load = *plan.add_loads();
-      const double before = model_.loads().measured(node);
-      const double planned = model_.nodes()[node].load;
-      const double change = planned - unmoved.nodes()[node].load;
-      // In a quiet cluster, the measured load is mostly overhead, which no move takes along.
-      const bool is_replaced = !model_.loads().is_busy() && std::abs(change) > kRoundingError;
       load.set_node(id_of(node));
-      load.set_before(static_cast<float>(std::min(before, 1.0)));
-      load.set_after(
-          static_cast<float>(std::clamp(is_replaced ? planned : before + change, 0.0, 1.0)));
+      load.set_before(static_cast<float>(std::min(model_.loads().measured(node), 1.0)));
+      load.set_after(static_cast<float>(
+          model_.loads().predicted(node, unmoved.nodes()[node].load, model_.nodes()[node].load)));
     }
   }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <ranges>
 
 #include "common/base/work_units.h"
 
@@ -12,7 +13,11 @@ namespace {
 constexpr double kMinPlannedWork = 1000;
 // Below this load, a node's wake-ups and syncs cost more than its messages.
 constexpr double kMinTrustedLoad = 0.25;
-constexpr double kSaturatedLoad = 0.85;
+// The part of its load that the node with the smallest batches is assumed to spend on wake-ups. The
+// lower limit reveals a slow node that never sleeps, although its cost equals that of the others.
+constexpr double kMinWakeupShare = 0.3;
+constexpr double kMaxWakeupShare = 0.9;
+constexpr int kWakeupSteps = 30;
 // A higher cost may only mean that the target has other kinds of messages.
 constexpr double kMaxAssumedSlowdown = 2;
 
@@ -40,20 +45,49 @@ ShardLoads::ShardLoads(const v1::ChangeClusterOp& operation, const std::vector<s
   for (Node& node : nodes_) {
     if (work > 0 && (!is_busy_ || node.cost == 0)) node.cost = busy_cores / work / node.cores;
   }
-  if (is_busy_) discount_small_batches();
+  if (is_busy_) discount_wakeups();
 }
 
-void ShardLoads::discount_small_batches() {
-  const Node busiest = std::ranges::max(nodes_, {}, &Node::measured);
-  if (busiest.measured < kSaturatedLoad) return;
-  // A node with half of the work can be 75 % busy, because it spends its spare time on smaller
-  // batches. So price its work like the busiest node's. It may also be a slower machine, so limit
-  // the discount, and give none to a node that is just as busy.
+double ShardLoads::Node::net_load(double seconds) const {
+  return std::max(measured - seconds * wakeups / cores, (1 - kMaxWakeupShare) * measured);
+}
+
+double ShardLoads::wakeup_seconds() const {
+  const auto is_trusted = [](const Node& node) { return node.measured >= kMinTrustedLoad; };
+  const auto busy = nodes_ | std::views::filter(is_trusted) | std::ranges::to<std::vector>();
+  // The node with the smallest batches shows how much a wake-up can cost at most.
+  const auto per_busy_second = [](const Node& node) {
+    return node.wakeups / (node.measured * node.cores);
+  };
+  const double most = std::ranges::max(busy | std::views::transform(per_busy_second));
+  if (most == 0) return 0;
+  // Choose the time that best explains why the nodes' costs differ.
+  const auto variance = [&](double seconds) {
+    double mean = 0;
+    double mean_square = 0;
+    for (const Node& node : busy) {
+      const double log_cost = std::log(node.net_load(seconds) * node.cores / node.work);
+      mean += log_cost / static_cast<double>(busy.size());
+      mean_square += log_cost * log_cost / static_cast<double>(busy.size());
+    }
+    return mean_square - mean * mean;
+  };
+  const auto choice = [&](int step) {
+    return std::lerp(kMinWakeupShare, kMaxWakeupShare, static_cast<double>(step) / kWakeupSteps) /
+           most;
+  };
+  return std::ranges::min(std::views::iota(0, kWakeupSteps + 1) | std::views::transform(choice), {},
+                          variance);
+}
+
+void ShardLoads::discount_wakeups() {
+  const double seconds = wakeup_seconds();
+  const Node& fullest = *std::ranges::max_element(
+      nodes_, {}, [&](const Node& node) { return node.net_load(seconds); });
+  // Keep the load of the node that is closest to its limit, so that the thresholds still apply.
+  const double scale = fullest.measured / fullest.net_load(seconds);
   for (Node& node : nodes_) {
-    const double common_cost = busiest.cost * busiest.cores / node.cores;
-    if (node.measured > 0)
-      node.cost =
-          std::clamp(common_cost, node.cost * (node.measured / busiest.measured), node.cost);
+    if (node.measured > 0) node.cost = scale * node.net_load(seconds) / node.work;
   }
 }
 
@@ -61,6 +95,7 @@ void ShardLoads::read(std::size_t number, const v1::NodeLoad& report, Span span)
   const bool is_steady = span == Span::kSteady;
   Node& node = nodes_[number];
   node.cost = is_steady ? report.steady_cost() : report.recent_cost();
+  node.wakeups = is_steady ? report.steady_wakeups() : report.recent_wakeups();
   if (report.cpu_quota() > 0) node.cores = std::min<double>(report.cpu_quota(), 1);
   node.work = kIdleWork;
   for (const v1::NodeLoad::Shard& reported : report.shards()) {
@@ -83,6 +118,17 @@ bool ShardLoads::is_complete() const {
   return std::ranges::all_of(shards_, &Shard::is_measured);
 }
 
+double ShardLoads::predicted(std::size_t node, double now, double planned) const {
+  constexpr double kRoundingError = 1e-9;
+  const double before = std::min(measured(node), 1.0);
+  if (std::abs(planned - now) < kRoundingError) return before;
+  // In a quiet cluster, the measured load is mostly overhead, which no move takes along.
+  if (!is_busy_ || planned >= 1) return std::clamp(planned, 0.0, 1.0);
+  // More work first displaces the wake-ups, so the measured load grows more slowly.
+  return planned < now ? before * planned / now
+                       : std::lerp(before, 1.0, (planned - now) / (1 - now));
+}
+
 double ShardLoads::idle(std::size_t node) const {
   return kIdleWork * nodes_[node].cost;
 }
@@ -92,10 +138,9 @@ double ShardLoads::cost_after_move(const Shard& shard, const Node& target) const
   // look slow, and would otherwise be passed from node to node for ever.
   const Node& source = nodes_[shard.leader];
   const double cost = source.cost * source.cores / target.cores;
-  if (!is_busy_ || source.measured == 0 || target.measured == 0 || &source == &target) return cost;
+  if (!is_busy_ || source.measured == 0) return cost;
   // An idler node has smaller batches, which explains a part of its higher cost.
-  const double own =
-      target.measured / target.work * std::sqrt(std::min(1.0, target.measured / source.measured));
+  const double own = target.cost * std::sqrt(std::min(1.0, target.measured / source.measured));
   return std::clamp(own, cost, kMaxAssumedSlowdown * cost);
 }
 

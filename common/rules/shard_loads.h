@@ -29,6 +29,9 @@ class ShardLoads {
 
   /// Returns the load that the node has reported for its present shards.
   double measured(std::size_t node) const { return nodes_[node].measured; }
+  /// Returns what measured() will be once the node's estimated load has gone from `now` to
+  /// `planned`.
+  double predicted(std::size_t node, double now, double planned) const;
   /// Returns the average of measured() over the nodes that have reported.
   double measured_mean() const { return measured_mean_; }
   /// Returns the load of the node without any shard.
@@ -41,10 +44,14 @@ class ShardLoads {
   struct Node {
     double measured = 0;
     double work = 0;
-    /// The cost to plan with, which may be below measured / work.
+    double wakeups = 0;
+    /// The load that a unit of work causes, for planning. It can differ from measured / work.
     double cost = 0;
     /// The part of a core that the event loop can use.
     double cores = 1;
+
+    /// Returns the load that remains without the wake-ups, if each takes `seconds` of a core.
+    double net_load(double seconds) const;
   };
   struct Shard {
     /// The node that has measured `leader_work`.
@@ -55,8 +62,11 @@ class ShardLoads {
   };
 
   void read(std::size_t number, const v1::NodeLoad& report, Span span);
-  /// Lowers the cost of the nodes that only look nearly as busy as a saturated one.
-  void discount_small_batches();
+  /// Estimates the CPU time of one wake-up, in seconds.
+  double wakeup_seconds() const;
+  /// Takes the wake-ups out of the costs. A node spends its spare time on smaller batches, so one
+  /// with half of the work can be nearly as busy as a saturated one.
+  void discount_wakeups();
   /// Returns the load that a unit of the shard's work would cause on a node that takes it over.
   double cost_after_move(const Shard& shard, const Node& target) const;
 

@@ -71,11 +71,13 @@ void LoadMeter::add(const Sample& sample) {
   }
   cpu_quota_ = sample.cpu_quota;
   load_.add(sample.load, sample.length);
+  wakeups_.add(sample.wakeups, sample.length);
   work_.add(total, sample.length);
   in_slot_ += sample.length;
   if (in_slot_ < period_ / kSlotsPerPeriod) return;
   in_slot_ %= period_ / kSlotsPerPeriod;
   load_.end_slot();
+  wakeups_.end_slot();
   work_.end_slot();
   for (auto& [id, shard] : shards_) shard.work.end_slot();
 }
@@ -85,6 +87,8 @@ v1::NodeLoad LoadMeter::describe() const {
   if (work_.recent() == 0) return report;
   report.set_recent_cost(static_cast<float>(load_.recent() / work_.recent()));
   report.set_steady_cost(static_cast<float>(load_.mean() / work_.mean()));
+  report.set_recent_wakeups(static_cast<float>(wakeups_.recent()));
+  report.set_steady_wakeups(static_cast<float>(wakeups_.mean()));
   report.set_lasting_load(static_cast<float>(load_.quantile(0.1)));
   report.set_is_steady(load_.slots() == kSlotsPerPeriod);
   report.set_cpu_quota(static_cast<float>(cpu_quota_));

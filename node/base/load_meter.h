@@ -27,6 +27,8 @@ class LoadMeter {
     double load = 0;
     /// In cores, or 0 if there is no quota.
     double cpu_quota = 0;
+    /// How often per second the event loop has slept.
+    double wakeups = 0;
     /// All open shards. The meter forgets the others, and restarts one whose role has changed.
     std::vector<ShardSample> shards = {};
   };
@@ -72,6 +74,7 @@ class LoadMeter {
   Duration in_slot_{};
   double cpu_quota_ = 0;
   Series load_;
+  Series wakeups_;
   Series work_;  // of the whole node
   std::map<ShardId, Shard> shards_;
 };

@@ -64,6 +64,7 @@ class ModelCluster {
     double demand = 0;
     std::uint64_t bytes = 0;
     std::vector<Copy> copies = {};
+    double wakeups = 0;
 
     double load() const { return std::min(demand, 1.0); }
   };
@@ -155,6 +156,8 @@ class ModelCluster {
       const double speed = (node.cpu_quota > 0 ? node.cpu_quota : 1) / node.slowness;
       const double linear = (used.demand + kIdleWork / kFullWork) / speed;
       used.demand = std::pow(linear, load_exponent);
+      // All load beyond the work itself comes from wake-ups, which take 0.1 ms on a normal machine.
+      used.wakeups = std::max(used.load() - linear, 0.0) * speed * 10'000;
       // A saturated node does only a part of the work that its clients want.
       for (Copy& copy : used.copies) copy.work /= std::max(linear, 1.0);
     }
@@ -282,6 +285,8 @@ class ModelCluster {
     }
     load.set_recent_cost(static_cast<float>(used.load() / work));
     load.set_steady_cost(load.recent_cost());
+    load.set_recent_wakeups(static_cast<float>(used.wakeups));
+    load.set_steady_wakeups(load.recent_wakeups());
     load.set_lasting_load(static_cast<float>(used.load()));
     load.set_is_steady(node.is_steady);
     load.set_cpu_quota(static_cast<float>(node.cpu_quota));

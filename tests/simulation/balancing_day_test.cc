@@ -129,7 +129,8 @@ class NoisyCluster : public ModelCluster {
       if (!nodes.at(id).is_up) continue;
       node::LoadMeter::Sample sample{.length = kStep,
                                      .load = std::min(used.demand * (1 + jitter(0.1)), 1.0),
-                                     .cpu_quota = nodes.at(id).cpu_quota};
+                                     .cpu_quota = nodes.at(id).cpu_quota,
+                                     .wakeups = used.wakeups * (1 + jitter(0.1))};
       for (const Copy& copy : used.copies) {
         sample.shards.push_back({ShardId(static_cast<std::uint16_t>(copy.shard)), copy.leads,
                                  copy.work * static_cast<double>(kStep.count())});

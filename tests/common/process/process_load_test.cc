@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <thread>
 
 namespace segue {
 namespace {
@@ -20,6 +21,15 @@ TEST(ProcessLoadGauge, ReportsTheShareOfEachSampleThatWasNotIdle) {
   gauge.add_idle(1h);
   EXPECT_DOUBLE_EQ(gauge.take(now += 4h).share, 0.25);
   EXPECT_DOUBLE_EQ(gauge.take(now += 4h).share, 1);
+}
+
+TEST(ProcessLoadGauge, CountsHowOftenItsThreadSleeps) {
+  ProcessLoadGauge gauge;
+  const TimePoint start{1h};
+  gauge.take(start);
+  // A sleep that has already expired when the thread gets there does not count, so try several.
+  for (int i = 0; i < 20; ++i) std::this_thread::sleep_for(1ms);
+  EXPECT_GT(gauge.take(start + 1h).wakeups, 0);
 }
 
 TEST(ProcessLoadGauge, StaysInRangeIfTheTimesDisagree) {

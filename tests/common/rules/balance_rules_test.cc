@@ -201,11 +201,23 @@ TEST_F(BalanceRulesTest, AShardRestsAfterACancelButNotAfterGivingWay) {
 
 TEST(BalanceRules, RelievesASaturatedNodeAlthoughTheOthersLookNearlyAsBusy) {
   ModelCluster cluster(4, 32, 0);
-  cluster.load_exponent = 0.35;
+  cluster.load_exponent = 0.1;
   for (const char* node : {"n1", "n3", "n4"}) cluster.set_work_on(node, 0.06);
   cluster.set_work_on("n2", 0.12);
   cluster.carry_out("rebalance: true");
   EXPECT_LE(cluster.count_on("n2"), 6);
+}
+
+TEST(BalanceRules, TellsASlowNodeFromOneWithSmallBatches) {
+  ModelCluster cluster(4, 32, 0);
+  cluster.load_exponent = 0.1;
+  cluster.nodes["n2"].slowness = 2;
+  for (const char* node : {"n1", "n2", "n3", "n4"}) cluster.set_work_on(node, 0.06);
+  // All nodes have the same work and nearly the same load, but only n2 has no spare time.
+  for (int pass = 0; pass < 3; ++pass) cluster.carry_out("rebalance: true");
+  EXPECT_GE(cluster.count_on("n2"), 4);
+  EXPECT_LE(cluster.count_on("n2"), 5);
+  EXPECT_TRUE(cluster.carry_out("rebalance: true").empty());
 }
 
 TEST(BalanceRules, ResumesAFillWhenTheShardsHaveRested) {

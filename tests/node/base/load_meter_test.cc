@@ -34,6 +34,7 @@ TEST_F(LoadMeterTest, DividesTheLoadByWorkPerSecond) {
     meter_.add({.length = 500ms,
                 .load = 0.6,
                 .cpu_quota = 0.5,
+                .wakeups = 80,
                 .shards = {{ShardId(1), true, 2000}, {ShardId(2), false, 1000}}});
   }
   const v1::NodeLoad load = meter_.describe();
@@ -44,6 +45,7 @@ TEST_F(LoadMeterTest, DividesTheLoadByWorkPerSecond) {
   EXPECT_FALSE(load.shards(1).leads());
   EXPECT_NEAR(load.recent_cost() * (6000 + kIdleWork), 0.6, 1e-6);
   EXPECT_EQ(load.cpu_quota(), 0.5);
+  EXPECT_FLOAT_EQ(load.recent_wakeups(), 80);
 }
 
 TEST_F(LoadMeterTest, RecentValuesFollowAChangeWithinFifteenSeconds) {
