@@ -5,7 +5,7 @@ import math
 import multiprocessing
 import time
 from collections.abc import Iterator
-from ctypes import c_double, c_int64
+from ctypes import c_int64
 from multiprocessing.connection import Connection
 
 import zmq
@@ -36,10 +36,9 @@ class MixedLoad:
     def __init__(self, endpoint: str, weights: dict[str, float], window: int, rate: float = math.inf) -> None:
         context = multiprocessing.get_context("fork")
         self._delivered = context.RawValue(c_int64)
-        self._rate = context.RawValue(c_double, rate)
         receiver, sender = context.Pipe(duplex=False)
         self._process = context.Process(
-            target=lambda: LoadSession(endpoint, self._delivered).run(weights, window, self._rate, sender), daemon=True)
+            target=lambda: LoadSession(endpoint, self._delivered).run(weights, window, rate, sender), daemon=True)
         self._process.start()
         sender.close()
         self.shards: dict[str, int] = receiver.recv()
@@ -50,9 +49,6 @@ class MixedLoad:
     def __exit__(self, *_: object) -> None:
         self._process.kill()
         self._process.join()
-
-    def set_rate(self, rate: float) -> None:
-        self._rate.value = rate
 
     @property
     def delivered(self) -> int:
@@ -69,7 +65,7 @@ class LoadSession(Session):
         self._settled_below = 1
         self._confirmed_ranges: dict[int, int] = {}
 
-    def run(self, weights: dict[str, float], window: int, rate: c_double, shards: Connection) -> None:
+    def run(self, weights: dict[str, float], window: int, rate: float, shards: Connection) -> None:
         """Declares the queues, sends their shards to `shards`, and then publishes and consumes forever."""
         replies = self.request([protocol.Request(queue_declare={"name": name, "durable": True}) for name in weights])
         shards.send({reply.queue_declare_ok.name: reply.queue_declare_ok.shard for reply in replies})
@@ -92,7 +88,7 @@ class LoadSession(Session):
                 self._send(bodies, publish=publish)
                 self._last_message += BATCH
                 self._used_credit += cost
-                due += BATCH / rate.value
+                due += BATCH / rate
             if self._socket.poll(5):
                 heard = now
                 self._read_all()

@@ -4,7 +4,6 @@
 import argparse
 import contextlib
 import json
-import math
 import re
 import subprocess
 import sys
@@ -30,11 +29,7 @@ WARM_UP_SECONDS = 3
 SATURATED = 0.9
 ATTEMPTS = 4
 REBALANCES = 3
-# Near saturation, a node with little work spends its spare time on smaller batches, and so looks almost as busy as the
-# hot one. The second rebalance therefore runs at this share of the highest rate, once the loads reflect that.
-CALM_SHARE = 0.25
-CALM_SECONDS = 30
-STAGES = ["before", "balanced at full load", "balanced at a quarter"]
+STAGES = ["before", "after"]
 DESCRIPTION = (
     "The highest total rate that eight nodes keep up with, as a multiple of one node's rate with the same queues and "
     "CPU quota. The last row instead compares three nodes with unequal quotas to three with equal ones. Each queue "
@@ -150,22 +145,15 @@ def measure(case: Case, number: int, seconds: float) -> dict[str, float | None]:
     # Run both clusters at once, so that changes in the machine's speed affect both.
     with running(case.percents, weights, case.replicas) as run, running(case.reference, weights) as reference:
 
-        def record(stage: str) -> list[float]:
+        def record(stage: str) -> None:
             rates, is_valid = measure_rates(runs, seconds)
             columns[f"3 replicas, {stage}" if case.replicas else stage] = rates[0] / rates[1] if is_valid else None
             log(f"    {stage}: the leaders' shares allow {run.capacity() / reference.capacity():.3g}")
-            return rates
 
         runs = [run, reference]
         record(STAGES[0])
         rebalance(runs, seconds)
-        for one, rate in zip(runs, record(STAGES[1]), strict=True):
-            one.load.set_rate(CALM_SHARE * rate)
-        time.sleep(CALM_SECONDS)
-        rebalance(runs, seconds)
-        for one in runs:
-            one.load.set_rate(math.inf)
-        record(STAGES[2])
+        record(STAGES[1])
         if not case.replicas:
             columns["final placement, calculated"] = run.capacity() / reference.capacity()
             columns["best possible, calculated"] = run.best_capacity() / reference.best_capacity()
