@@ -42,8 +42,8 @@ def declare_queues(cluster: Cluster) -> list[str]:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="./dev bench", description=__doc__)
     parser.add_argument("benchmark", choices=["balancing"])
-    parser.add_argument("--rate", type=int, default=60_000,
-                        help="the total messages per second, which must keep n1 over 50 %% busy; default: 60,000")
+    parser.add_argument("--rate", type=int, default=33_000,
+                        help="the total messages per second, which must keep n1 over 50 %% busy; default: 33,000")
     options = parser.parse_args()
     loads: dict[str, list[float]] = {node: [] for node in QUEUES}
     moves: list[int] = []
