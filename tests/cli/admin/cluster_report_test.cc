@@ -62,9 +62,12 @@ TEST(ClusterText, ShowsLoadsPinsAndTheReasonOfAnAutomaticMove) {
 }
 
 TEST(ClusterText, SaysWhoFillsAnEmptyNode) {
-  EXPECT_TRUE(filling_advice({}).starts_with("run `segue rebalance --apply`"));
-  EXPECT_TRUE(has(filling_advice(text_proto<v1::ClusterStatusOk>("balances_automatically: true")),
-                  "by itself"));
+  auto status = text_proto<v1::ClusterStatusOk>("nodes {shards: 1}");
+  EXPECT_TRUE(has(filling_advice(status), "`segue shard grow`"));
+  status.mutable_nodes(0)->set_shards(2);
+  EXPECT_TRUE(filling_advice(status).starts_with("run `segue rebalance --apply`"));
+  status.set_balances_automatically(true);
+  EXPECT_TRUE(has(filling_advice(status), "by itself"));
 }
 
 TEST(ClusterText, NamesAProcessThatDeclaresWaitedForUnderAnyLeader) {
