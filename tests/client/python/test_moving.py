@@ -152,12 +152,22 @@ def test_a_client_that_is_still_busy_stays_and_resumes(start, cluster, connectio
 
 
 def test_a_publisher_moves_without_losing_or_repeating_a_message(start, cluster, connection):  # noqa: F811
-    connection.declare_queue("events")
-    publisher = start(endpoints(cluster))
-    with contextlib.ExitStack() as stack:
-        rebalance, sent = ask_to_move(cluster, stack), 0
+    for queue in "events", "other":
+        connection.declare_queue(queue)
+    publisher, sent = start(endpoints(cluster)), 0
+    # A lone busy client stays where it is, so add one that is as busy and cannot move.
+    with segue.connect(cluster.endpoint()) as staying:
+        staying.consume_exchange("amq.fanout")
+
+        def publish():
+            nonlocal sent
+            sent += len(publisher("repeat 500 publish events x").split())
+            fill(staying, "other", 500)
+
+        eventually(lambda: publish() or "Run `segue rebalance --apply` to move" in cluster.segue("status"))
+        rebalance = cluster.spawn("rebalance", "--apply")
         while rebalance.poll() is None:
-            sent += len(publisher("repeat 100 publish events x").split())
+            publish()
     publisher.do("wait")
     assert publisher("events") == "connected connecting! connected" and counts(connection, "events") == (sent, 0)
 
