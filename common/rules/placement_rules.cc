@@ -7,7 +7,6 @@
 #include <functional>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -17,6 +16,7 @@
 #include "common/rules/member_rules.h"
 #include "common/rules/move_planner.h"
 #include "common/rules/placement_model.h"
+#include "common/rules/placement_plan.h"
 #include "common/text/number_format.h"
 #include "common/text/shell_words.h"
 
@@ -92,31 +92,24 @@ Result<Placements> placements_after(const CatalogState& state, const MemberMap& 
   return placements;
 }
 
-/// Returns true if `record` has an automatic move that can be cancelled. Once the target leads, a
-/// cancel would only cause a second handover.
-bool can_give_way(const v1::ShardPlacement& record) {
-  return has_automatic_move(record) && record.node() != record.move().target();
-}
-
 ShardLoads::Span span_of(const v1::ChangeClusterOp& operation) {
   const bool is_upkeep = operation.is_automatic() || operation.change().keeps_placement();
   return is_upkeep ? ShardLoads::Span::kSteady : ShardLoads::Span::kRecent;
 }
 
-/// Turns one ClusterChange, or one round of automatic balancing, into placement records.
+/// Plans the moves of one ClusterChange, or of one round of automatic balancing.
 class PlacementChange {
  public:
-  /// `members` and `placements` already include what the change adds. All arguments must outlive
-  /// this object.
-  PlacementChange(const CatalogState& state, const MemberMap& members, const Placements& placements,
-                  const v1::ChangeClusterOp& operation, const RefusingNodes& refusing)
+  /// Adds its decisions to `plan`. All arguments must outlive this object.
+  PlacementChange(const CatalogState& state, const v1::ChangeClusterOp& operation,
+                  const RefusingNodes& refusing, PlacementPlan& plan)
       : state_(state),
-        members_(members),
-        placements_(placements),
+        plan_(plan),
+        members_(plan.members),
         operation_(operation),
         change_(operation.change()),
         refusing_(refusing),
-        model_(state, members, placements, operation, refusing, span_of(operation)) {}
+        model_(plan.model) {}
 
   Status plan() {
     if (operation_.is_automatic()) {
@@ -136,30 +129,6 @@ class PlacementChange {
     return change_.rebalance() ? rebalance() : Status();
   }
 
-  /// Adds the changed records and the plan to `decision`.
-  void write(CatalogDecision& decision) const {
-    const bool has_other_members = write_members(decision);
-    if (placements_.size() > state_.shard_count()) {
-      v1::ClusterCreated& cluster = *decision.changes.emplace_back().mutable_cluster_created();
-      cluster = state_.cluster_record();
-      cluster.set_shard_count(change_.shard_count());
-    }
-    for (const v1::ShardPlacement& current : placements_) {
-      if (current.shard() >= state_.shard_count())
-        *decision.changes.emplace_back().mutable_shard_assigned() = current;
-      v1::ShardPlacement next = current;
-      // Let the layout spread the replicas over the new set of nodes.
-      if (has_other_members) next.clear_kept_replicas();
-      write_move(next, decision.plan);
-      if (next.SerializeAsString() == current.SerializeAsString()) continue;
-      next.set_version(current.version() + 1);
-      // A newer record lifts the source's seal, so it must also end any running attempt.
-      if (next.has_move()) next.mutable_move()->clear_copy();
-      *decision.changes.emplace_back().mutable_shard_assigned() = std::move(next);
-    }
-    write_loads(decision.plan);
-  }
-
  private:
   using NodeNumber = PlacementModel::NodeNumber;
 
@@ -167,114 +136,6 @@ class PlacementChange {
   bool receives(const std::string& id) const {
     return model_.nodes()[model_.number_of(id)].receives;
   }
-
-  // ---- Writing the result
-
-  /// Returns true if `node` has received the shards that it can expect.
-  bool is_filled(NodeNumber node) const {
-    const PlacementModel::Node& planned = model_.nodes()[node];
-    const auto is_there = [&](std::uint32_t shard) {
-      return model_.shards()[shard].source == node;
-    };
-    if (planned.is_avoided || !std::ranges::all_of(planned.shards, is_there) ||
-        !are_all_up(members_, operation_)) {
-      return false;
-    }
-    PlacementModel model = model_;
-    MovePlanner planner(model, {.stops_early = true});
-    planner.fill({node});
-    return planner.moves().empty();
-  }
-
-  /// Returns true if the set of active nodes changes.
-  bool write_members(CatalogDecision& decision) const {
-    bool has_other_members = false;
-    for (auto [id, member] : members_) {
-      if (member.state() == v1::NodeMember::STATE_ACTIVE) {
-        const NodeNumber node = model_.number_of(id);
-        const bool awaits = member.awaits_shards() || (model_.nodes()[node].awaits_shards &&
-                                                       !model_.nodes()[node].shards.empty());
-        member.set_awaits_shards(awaits && !is_filled(node));
-      }
-      const v1::NodeMember* current = state_.find_member(id);
-      if (current != nullptr && current->SerializeAsString() == member.SerializeAsString())
-        continue;
-      const bool was_active =
-          current != nullptr && current->state() == v1::NodeMember::STATE_ACTIVE;
-      has_other_members |= was_active != (member.state() == v1::NodeMember::STATE_ACTIVE);
-      *decision.changes.emplace_back().mutable_node_set() = std::move(member);
-    }
-    return has_other_members;
-  }
-
-  /// Updates the move and the pin of `record`, and adds the move to `plan` if it is the change's.
-  void write_move(v1::ShardPlacement& record, v1::ClusterChangeOk& plan) const {
-    const std::uint32_t number = record.shard();
-    const PlacementModel::Shard& shard = model_.shards()[number];
-    const auto pin = pins_.find(number);
-    if (pin != pins_.end() && (!pin->second || shard.source == shard.destination))
-      record.set_pinned(pin->second);
-    if (shard.source == shard.destination) {
-      // A move that has only given way may start again soon. One that was cancelled by name rests.
-      if (has_automatic_move(record) && !std::ranges::contains(change_.cancel_move(), number)) {
-        record.clear_move_queued_ms();
-        record.clear_move_reason();
-      }
-      return record.clear_move();
-    }
-
-    const std::uint64_t rate = rate_for(record);
-    const std::string& target = id_of(shard.destination);
-    const bool is_wanted = change_.rebalance() || requested_.contains(number);
-    // An operator who wants the cluster's own move takes it over, so that no round cancels it.
-    const bool is_new = target != record.move().target() || (is_wanted && can_give_way(record));
-    if (is_new) queue_move(record, target);
-    if (pin != pins_.end()) record.mutable_move()->set_pins(pin->second);
-    if (!is_new && !is_wanted) return;
-    record.mutable_move()->set_bytes_per_second(rate);
-    v1::PlannedMove& planned = *plan.add_moves();
-    planned.set_shard(number);
-    planned.set_source(id_of(shard.source));
-    planned.set_target(target);
-    const bool is_handover =
-        shard.has_settled_replicas && model_.has_copy(number, shard.destination);
-    planned.set_bytes(is_handover ? 0 : shard.bytes);
-    planned.set_bytes_per_second(rate);
-  }
-
-  void queue_move(v1::ShardPlacement& record, const std::string& target) const {
-    record.clear_move();
-    record.clear_move_failure();
-    record.set_move_queued_ms(operation_.now_ms());
-    record.set_move_reason(automatic_reason_);
-    record.mutable_move()->set_target(target);
-    if (!model_.shards()[record.shard()].has_settled_replicas) return;
-    for (const NodeNumber node : model_.planned_copies(record.shard()))
-      record.mutable_move()->add_replicas(id_of(node));
-  }
-
-  std::uint64_t rate_for(const v1::ShardPlacement& current) const {
-    if (change_.has_bytes_per_second()) return change_.bytes_per_second();
-    return current.has_move() ? current.move().bytes_per_second()
-                              : operation_.default_bytes_per_second();
-  }
-
-  void write_loads(v1::ClusterChangeOk& plan) const {
-    if (!model_.loads().has_work() || (!change_.rebalance() && plan.moves().empty())) return;
-    PlacementModel unmoved = model_;
-    for (std::uint32_t shard = 0; shard < placements_.size(); ++shard)
-      unmoved.assign(shard, unmoved.shards()[shard].source);
-    for (NodeNumber node = 0; node < model_.nodes().size(); ++node) {
-      if (!model_.nodes()[node].receives && !operation_.reports().contains(id_of(node))) continue;
-      v1::PlannedLoad& load = *plan.add_loads();
-      load.set_node(id_of(node));
-      load.set_before(static_cast<float>(std::min(model_.loads().measured(node), 1.0)));
-      load.set_after(static_cast<float>(
-          model_.loads().predicted(node, unmoved.nodes()[node].load, model_.nodes()[node].load)));
-    }
-  }
-
-  // ---- Planning
 
   static bool drains(const MemberMap& members, const std::string& node) {
     const auto found = members.find(node);
@@ -308,7 +169,7 @@ class PlacementChange {
   void keep(std::uint32_t shard) { model_.assign(shard, model_.shards()[shard].source); }
 
   void set_pin(std::uint32_t shard, bool is_pinned) {
-    pins_[shard] = is_pinned;
+    plan_.pins[shard] = is_pinned;
     model_.set_pinned(shard, is_pinned);
   }
 
@@ -325,7 +186,7 @@ class PlacementChange {
     const std::optional<AutomaticMove> next = next_automatic_move(model_, operation_);
     if (!next) return;
     model_.assign(next->move.shard, next->move.target);
-    automatic_reason_ = next->reason;
+    plan_.automatic_reason = next->reason;
   }
 
   Status cancel_moves() {
@@ -360,7 +221,7 @@ class PlacementChange {
     if (is_new) SEGUE_RETURN_IF_ERROR(check_accepts_publishes(number, target));
     model_.assign(number, node);
     set_pin(number, true);
-    requested_.insert(number);
+    plan_.requested.insert(number);
     return {};
   }
 
@@ -372,15 +233,15 @@ class PlacementChange {
       const PlacementModel::Shard& shard = model_.shards()[number];
       const std::string& source = id_of(shard.source);
       const PlacementModel::Node& destination = model_.nodes()[shard.destination];
-      if (std::ranges::count(change_.drain(), source) > 0) requested_.insert(number);
+      if (std::ranges::count(change_.drain(), source) > 0) plan_.requested.insert(number);
       // Repeating a drain gives up on targets that have gone down since, or refuse publishes.
-      const bool stuck = drains(members_, source) && requested_.contains(number) &&
+      const bool stuck = drains(members_, source) && plan_.requested.contains(number) &&
                          (!destination.receives || destination.is_avoided);
       if (!stuck && !drains(members_, destination.id)) continue;
       keep(number);
       if (!drains(members_, source)) continue;
       Status up = check_can_leave(number);
-      if (!up && requested_.contains(number)) return up;
+      if (!up && plan_.requested.contains(number)) return up;
       const double load =
           model_.loads().is_busy() ? model_.loads().as_leader(number, shard.source) : 0;
       if (up) leaving.emplace(std::pair(load, shard.bytes), number);
@@ -409,17 +270,12 @@ class PlacementChange {
   }
 
   const CatalogState& state_;
+  PlacementPlan& plan_;
   const MemberMap& members_;
-  const Placements& placements_;
   const v1::ChangeClusterOp& operation_;
   const v1::ClusterChange& change_;
   const RefusingNodes& refusing_;
-  PlacementModel model_;
-  // The shards whose moves belong to this change even if they were queued earlier.
-  std::set<std::uint32_t> requested_;
-  // The shards that this change pins or releases.
-  std::map<std::uint32_t, bool> pins_;
-  std::string automatic_reason_;
+  PlacementModel& model_;
 };
 
 }  // namespace
@@ -456,9 +312,12 @@ Status decide_change_cluster(const CatalogState& state, const v1::ChangeClusterO
                              const RefusingNodes& refusing, CatalogDecision& decision) {
   SEGUE_ASSIGN_OR_RETURN(members, members_after(state, operation.change()));
   SEGUE_ASSIGN_OR_RETURN(placements, placements_after(state, members, operation, refusing));
-  PlacementChange placement(state, members, placements, operation, refusing);
-  SEGUE_RETURN_IF_ERROR(placement.plan());
-  placement.write(decision);
+  PlacementPlan plan{
+      .members = members,
+      .placements = placements,
+      .model = PlacementModel(state, members, placements, operation, refusing, span_of(operation))};
+  SEGUE_RETURN_IF_ERROR(PlacementChange(state, operation, refusing, plan).plan());
+  write_placement_plan(state, operation, plan, decision);
   if (operation.change().dry_run()) decision.changes.clear();
   return {};
 }

@@ -1,0 +1,40 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "common/catalog/catalog_state.h"
+#include "common/rules/catalog_rules.h"
+#include "common/rules/member_rules.h"
+#include "common/rules/placement_model.h"
+#include "segue/v1/catalog.pb.h"
+
+namespace segue {
+
+/// What one ClusterChange, or one round of automatic balancing, has decided.
+struct PlacementPlan {
+  /// The members and the shards' records, including those that the change adds.
+  const MemberMap& members;
+  const std::vector<v1::ShardPlacement>& placements;
+  /// Has the destination of each shard.
+  PlacementModel model;
+  /// The shards whose moves belong to this change even if they were queued earlier.
+  std::set<std::uint32_t> requested = {};
+  /// The shards that this change pins (true) or releases (false).
+  std::map<std::uint32_t, bool> pins = {};
+  /// Empty unless the cluster has chosen the move by itself.
+  std::string automatic_reason = {};
+};
+
+/// Returns true if `record` has an automatic move that can be cancelled. Once the target leads, a
+/// cancel would only cause a second handover.
+bool can_give_way(const v1::ShardPlacement& record);
+
+/// Adds the catalog records that `plan` changes to `decision`, and the report for the operator.
+void write_placement_plan(const CatalogState& state, const v1::ChangeClusterOp& operation,
+                          const PlacementPlan& plan, CatalogDecision& decision);
+
+}  // namespace segue
