@@ -9,7 +9,8 @@ from collections.abc import Callable
 import pytest
 
 from cluster import TIMEOUT, Cluster, eventually
-from queue_helpers import bodies, open_channel, publish, status, take
+from cluster_helpers import add_node
+from queue_helpers import bodies, declare_on_each_shard, open_channel, publish, take
 from relays import Relay
 
 pytestmark = [pytest.mark.slow, pytest.mark.separate_processes]
@@ -37,24 +38,11 @@ class Gate(Relay):
                 sink.sendall(data)
 
 
-def add_node(cluster: Cluster) -> str:
-    node = f"n{len(cluster.config['nodes']) + 1}"
-    endpoint = f"{cluster.endpoint('n1')}-{node}"
-    cluster.config["nodes"].append({"id": node, "endpoint": endpoint, "metrics_listen": "127.0.0.1:0"})
-    cluster.write_config()
-    cluster.start(node, wait=False)
-    cluster.segue("node", "add", node, endpoint, "--wait")
-    return node
-
-
 def fill_each_shard(cluster: Cluster) -> list[str]:
-    channel, queues, number = open_channel(cluster), {}, 0
-    while len(queues) < cluster.config["shards"]:
-        channel.declare(queue := f"q{(number := number + 1)}")
-        queues.setdefault(status(cluster, queue)["shard"], queue)
-    for queue in queues.values():
+    queues = list(declare_on_each_shard(cluster).values())
+    for queue in queues:
         publish(cluster, queue, BACKLOG)
-    return list(queues.values())
+    return queues
 
 
 def wait_for_copying(cluster: Cluster) -> None:

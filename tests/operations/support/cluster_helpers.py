@@ -22,6 +22,17 @@ def back_up_online(cluster, target):
     eventually(attempt)
 
 
+def add_node(cluster):
+    """Starts the next node, adds it to the cluster without a rebalance, and returns its id."""
+    node = f"n{len(cluster.config['nodes']) + 1}"
+    endpoint = f"{cluster.endpoint('n1')}-{node}"
+    cluster.config["nodes"].append({"id": node, "endpoint": endpoint, "metrics_listen": "127.0.0.1:0"})
+    cluster.write_config()
+    cluster.start(node, wait=False)
+    cluster.segue("node", "add", node, endpoint, "--wait")
+    return node
+
+
 def heal(cluster):
     """Resumes or starts each process, and waits until each shard is served."""
     for entry in cluster.config["nodes"] + cluster.config["routers"]:

@@ -90,3 +90,12 @@ def cluster_for(fault, make_cluster, **options):
 
 
 FAULTS = ["move", "restart", "kill", "failover"]
+
+
+def declare_on_each_shard(cluster):
+    """Returns a dict with a new queue for each shard."""
+    channel, queues, number = open_channel(cluster), {}, 0
+    while len(queues) < cluster.config["shards"]:
+        channel.declare(queue := f"q{(number := number + 1)}")
+        queues.setdefault(status(cluster, queue)["shard"], queue)
+    return queues
