@@ -160,6 +160,12 @@ bool are_all_up(const MemberMap& members, const v1::ChangeClusterOp& operation) 
   });
 }
 
+bool awaits_measurements(const CatalogState& state, const v1::ChangeClusterOp& operation) {
+  const auto nodes = state.members() | std::views::keys | std::ranges::to<std::vector>();
+  const ShardLoads loads(operation, nodes, state.shard_count(), ShardLoads::Span::kRecent);
+  return loads.has_work() && !loads.is_complete() && are_all_up(state.members(), operation);
+}
+
 std::string reason_to_give_way(const CatalogState& state, const v1::ChangeClusterOp& operation) {
   if (!operation.disturbance().empty()) return operation.disturbance();
   for (const auto& [id, member] : state.members()) {

@@ -35,6 +35,9 @@ std::optional<AutomaticMove> next_automatic_move(PlacementModel model,
 
 /// Returns true if `operation` has a report from each active member.
 bool are_all_up(const MemberMap& members, const v1::ChangeClusterOp& operation);
+/// Returns true if plan_rebalance() would relieve no node, only because some shard of a cluster
+/// with traffic has not been measured yet.
+bool awaits_measurements(const CatalogState& state, const v1::ChangeClusterOp& operation);
 /// Returns why an automatic move must not continue, or an empty string.
 std::string reason_to_give_way(const CatalogState& state, const v1::ChangeClusterOp& operation);
 /// Returns why no automatic move may start now, or an empty string.

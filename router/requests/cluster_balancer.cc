@@ -6,12 +6,16 @@
 
 #include "common/catalog/replica_sets.h"
 #include "common/monitoring/balance_advice.h"
+#include "common/rules/balance_rules.h"
 #include "router/catalog/access.h"
 
 namespace segue::router {
 namespace {
 
 constexpr int kRoundsPerPeriod = 10;
+// A node reports a new shard's load after two samples, which it takes once a second.
+constexpr Duration kMaxMeasuringWait = std::chrono::seconds(3);
+constexpr Duration kMeasuringRetry = std::chrono::milliseconds(250);
 
 bool has_mixed_versions(const v1::ClusterStatusOk& status) {
   const auto& versions = status.member_versions();
@@ -39,7 +43,7 @@ ClusterBalancer::ClusterBalancer(const ClusterConfig& config, std::string router
       default_bytes_per_second_(config.moves.bytes_per_second),
       parts_(parts) {}
 
-void ClusterBalancer::collect(std::function<void(v1::ChangeClusterOp&)> done) {
+void ClusterBalancer::collect(Collected done) {
   v1::QueueRequest query;
   query.mutable_report_shards();
   const auto on_replies = [this, finish = std::move(done)](NodeRequests::Replies& replies) {
@@ -60,6 +64,18 @@ void ClusterBalancer::collect(std::function<void(v1::ChangeClusterOp&)> done) {
   parts_.node_requests.send_to_all(parts_.nodes, query, on_replies);
 }
 
+void ClusterBalancer::collect_measured(Collected done) {
+  collect_measured_until(parts_.time.now + kMaxMeasuringWait, std::move(done));
+}
+
+void ClusterBalancer::collect_measured_until(TimePoint deadline, Collected done) {
+  collect([this, deadline, finish = std::move(done)](v1::ChangeClusterOp& collected) {
+    if (parts_.time.now >= deadline || !awaits_measurements(parts_.catalog.state(), collected))
+      return finish(collected);
+    retries_.push_back({parts_.time.now + kMeasuringRetry, deadline, finish});
+  });
+}
+
 void ClusterBalancer::describe(const v1::ChangeClusterOp& collected, const Principal* reader,
                                v1::ClusterStatusOk& status) const {
   for (const auto& [id, reports] : collected.reports()) add_shard_loads(reports.load(), status);
@@ -74,6 +90,11 @@ void ClusterBalancer::describe(const v1::ChangeClusterOp& collected, const Princ
 }
 
 void ClusterBalancer::on_tick(const std::function<bool()>& is_in_charge) {
+  while (!retries_.empty() && retries_.front().due <= parts_.time.now) {
+    Retry retry = std::move(retries_.front());
+    retries_.pop_front();
+    collect_measured_until(retry.deadline, std::move(retry.done));
+  }
   if (runs_round_ || parts_.time.now < last_round_ + period() / kRoundsPerPeriod) return;
   last_round_ = parts_.time.now;
   if (!parts_.catalog.ready() || parts_.nodes.all().size() < 2 || !is_in_charge()) return;

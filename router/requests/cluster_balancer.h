@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <string>
 
@@ -30,11 +31,16 @@ class ClusterBalancer {
     Logger& log;
   };
 
+  using Collected = std::function<void(v1::ChangeClusterOp&)>;
+
   /// The objects in `parts` must outlive this object.
   ClusterBalancer(const ClusterConfig& config, std::string router_id, Parts parts);
 
   /// Calls `done` with an operation that has the reports of the nodes that answered, but no change.
-  void collect(std::function<void(v1::ChangeClusterOp&)> done);
+  void collect(Collected done);
+  /// Like collect(), but gives the nodes a few seconds to measure shards that have just moved.
+  /// Without their loads, a rebalance would relieve no node.
+  void collect_measured(Collected done);
   /// Adds the shards' loads and the advice to `status`. `reader` may be null.
   void describe(const v1::ChangeClusterOp& collected, const Principal* reader,
                 v1::ClusterStatusOk& status) const;
@@ -42,6 +48,14 @@ class ClusterBalancer {
   void on_tick(const std::function<bool()>& is_in_charge);
 
  private:
+  /// A call of collect_measured() that will ask the nodes again at `due`.
+  struct Retry {
+    TimePoint due;
+    TimePoint deadline;
+    Collected done;
+  };
+
+  void collect_measured_until(TimePoint deadline, Collected done);
   bool is_on() const { return parts_.report.automatic_moves().is_on == true; }
   std::chrono::milliseconds period() const { return parts_.report.automatic_moves().period; }
   void submit_round(v1::ChangeClusterOp& collected);
@@ -52,6 +66,7 @@ class ClusterBalancer {
   const Parts parts_;
   TimePoint last_round_{};
   bool runs_round_ = false;
+  std::deque<Retry> retries_;  // earliest first
 };
 
 }  // namespace segue::router

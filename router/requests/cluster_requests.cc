@@ -158,7 +158,7 @@ void ClusterRequests::probe(const RequestContext& context, const SharedChange& c
 }
 
 void ClusterRequests::submit(const RequestContext& context, const SharedChange& change) {
-  balancer_.collect([this, context, change](v1::ChangeClusterOp& collected) {
+  const auto send = [this, context, change](v1::ChangeClusterOp& collected) {
     *collected.mutable_change() = *change;
     v1::CatalogOperation operation;
     *operation.mutable_change_cluster() = std::move(collected);
@@ -168,7 +168,9 @@ void ClusterRequests::submit(const RequestContext& context, const SharedChange& 
       *reply.mutable_change_cluster_ok() = outcome.plan();
       context.reply(std::move(reply));
     });
-  });
+  };
+  if (change->rebalance() && !change->keeps_placement()) return balancer_.collect_measured(send);
+  balancer_.collect(send);
 }
 
 }  // namespace segue::router

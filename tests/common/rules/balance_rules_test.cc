@@ -1,5 +1,7 @@
 // Tests the rounds of automatic balancing.
 
+#include "common/rules/balance_rules.h"
+
 #include <gtest/gtest.h>
 
 #include <functional>
@@ -126,6 +128,22 @@ TEST(BalanceRules, ARoundWithNothingToDoChangesNothing) {
   const CatalogIndex index = cluster.state().index();
   EXPECT_EQ(cluster.run_rounds(1), 0);
   EXPECT_EQ(cluster.state().index(), index);
+}
+
+TEST(BalanceRules, ARebalanceAwaitsMeasurementsOnlyIfItCouldUseThem) {
+  ModelCluster cluster(3, 6);
+  const auto awaits = [&](bool has_unmeasured_shard) {
+    v1::ChangeClusterOp operation = cluster.reported();
+    if (has_unmeasured_shard)
+      operation.mutable_reports()->at("n1").mutable_load()->mutable_shards()->RemoveLast();
+    return awaits_measurements(cluster.state(), operation);
+  };
+  EXPECT_FALSE(awaits(true));  // without traffic
+  cluster.set_work_on("n2", 0.2);
+  EXPECT_FALSE(awaits(false));
+  EXPECT_TRUE(awaits(true));
+  cluster.nodes["n3"].is_up = false;
+  EXPECT_FALSE(awaits(true));
 }
 
 using Disruption = std::function<void(ModelCluster&)>;

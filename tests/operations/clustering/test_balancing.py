@@ -10,34 +10,15 @@ import pytest
 
 from amqp_load import Load
 from cluster import Cluster, eventually
+from cluster_helpers import add_node
 from monitoring import Scrape
-from queue_helpers import bodies, open_channel, publish, status, take
+from queue_helpers import bodies, declare_on_each_shard, open_channel, publish, take
 
 pytestmark = pytest.mark.slow
 
 MakeCluster = Callable[..., Cluster]
 PERIOD = "2s"
 BACKLOG = [(b"%d" % number).ljust(1000) for number in range(300)]
-
-
-def add_node(cluster: Cluster) -> str:
-    """Starts the next node, adds it to the cluster without a rebalance, and returns its id."""
-    node = f"n{len(cluster.config['nodes']) + 1}"
-    endpoint = f"{cluster.endpoint('n1')}-{node}"
-    cluster.config["nodes"].append({"id": node, "endpoint": endpoint, "metrics_listen": "127.0.0.1:0"})
-    cluster.write_config()
-    cluster.start(node, wait=False)
-    cluster.segue("node", "add", node, endpoint, "--wait")
-    return node
-
-
-def declare_on_each_shard(cluster: Cluster) -> dict[int, str]:
-    """Returns a new queue for each shard."""
-    channel, queues, number = open_channel(cluster), {}, 0
-    while len(queues) < cluster.config["shards"]:
-        channel.declare(queue := f"q{(number := number + 1)}")
-        queues.setdefault(status(cluster, queue)["shard"], queue)
-    return queues
 
 
 @contextlib.contextmanager
@@ -175,6 +156,11 @@ def test_rebalance_relieves_skewed_load_and_apply_keeps_the_result(make_cluster:
         for _ in range(15):
             wait_for_confirms(load, [queues[shard] for shard in busy])
         assert planned_moves(cluster, "cluster", "apply", cluster.config_file) == []
+        # The plan follows a move at once, so the router must wait until the moved shard is measured again.
+        idle = before.index("n2")
+        cluster.segue("shard", "move", idle, "n3", "--wait")
+        cluster.segue("shard", "release", idle)
+        before[idle] = "n3"
         loads = json.loads(cluster.segue("rebalance", "--dry-run", "--json"))["loads"]
         assert max(node["after"] for node in loads) < max(node["before"] for node in loads)
 
