@@ -206,7 +206,8 @@ std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
       properties->audit.kind == Audit::Kind::kChange &&
       !(session.dialect().uses_internal_queues && (is_step || request.has_cancel_delayed()));
   const bool sets_state = request.has_set_user() || request.has_set_permission() ||
-                          request.has_set_policy() || request.has_vhost_declare();
+                          request.has_set_policy() || request.has_vhost_declare() ||
+                          request.has_change_cluster();
   const std::string user = request.has_set_user() ? audited_user(request.set_user(), catalog) : "";
   const std::string name = named_object(request);
   // MQTT clients delete their queues whenever a session ends, which would displace other events.

@@ -34,21 +34,28 @@ def test_a_move_pins_its_shard_until_it_is_released(make_cluster: Callable[..., 
     eventually(lambda: "changed the cluster: release shard 0, release shard 1" in cluster.segue("events"))
     assert f"changed the cluster: move and pin shard 0 to {homes[0]}" in cluster.segue("events")
 
+    # Events are stored in order, so the last change proves that those without an effect have left none.
+    cluster.segue("shard", "move", 3, homes[3])
+    eventually(lambda: "pin shard 3" in cluster.segue("events"))
+    assert cluster.segue("events").count("changed the cluster") == 6
+
 
 def test_loads_appear_in_reports_and_plans(make_cluster: Callable[..., Cluster]) -> None:
     cluster = make_cluster(nodes=2, replicas=2, settings={"shards": 4})
+    # A shard's measurement restarts when its leader changes, as it does while a new cluster spreads its leaders.
+    cluster.wait_until_in_sync()
+    cluster.wait_for_shards(lambda shard: shard["node"] == shard["home"])
     cluster.spawn("bench", "--size", "64KiB", "--rate", 100, "--consumers", 1, "--for", "5m")
+    [busy] = eventually(lambda: [shard for shard in cluster.get("shards")
+                                 if shard["queues"] and shard.get("load") and shard.get("follower_load")])
     eventually(lambda: cluster.api("POST", "moves", {"rebalance": True, "dry_run": True}).json["loads"])
-    busiest = max(cluster.get("shards"), key=lambda shard: shard.get("load", 0))
-    assert busiest["load"] > 0
-    eventually(lambda: cluster.get("shards")[busiest["shard"]].get("follower_load", 0) > 0)
     status = json.loads(cluster.segue("status", "--json"))
     assert status["balances_automatically"]
     assert cluster.get("overview")["balances_automatically"]
     assert [0 <= node["load"] <= 1 for node in status["nodes"] + cluster.get("nodes")] == [True] * 4
     for command in "status", "node list":
         assert len(re.findall(r"^n\d .* [\d.]+%", cluster.segue(*command.split()), re.MULTILINE)) == 2
-    assert re.search(rf"^ +{busiest['shard']} .* [\d.]+% +[\d.]+%", cluster.segue("shard", "list"), re.MULTILINE)
+    assert re.search(rf"^ +{busy['shard']} .* [\d.]+% +[\d.]+%", cluster.segue("shard", "list"), re.MULTILINE)
 
     assert "NODE  LOAD BEFORE  LOAD AFTER\nn1 " in cluster.segue("rebalance", "--dry-run")
     for plan in (json.loads(cluster.segue("rebalance", "--dry-run", "--json")),
