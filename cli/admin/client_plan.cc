@@ -118,7 +118,8 @@ class ClientPlanner {
 
   /// Chooses the least busy clients of the routers with too many sessions.
   void spread_sessions() {
-    // Stay well below an overload even if all of them reach the same router.
+    // Each client picks its next router. Move only as much traffic as the busiest possible target
+    // can take, because all moved clients may pick that one.
     double room = std::numeric_limits<double>::max();
     for (const auto& [id, router] : routers_) {
       if (router.sessions < mean_sessions_)

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <ctime>
+#include <ratio>
 #include <utility>
 
 #include "common/process/cgroup.h"
@@ -18,9 +19,7 @@ constexpr Duration kQuotaLifetime = std::chrono::seconds(5);
 constexpr double kMaxLimitingQuota = 2;
 
 Duration process_cpu_time() {
-  timespec time{};
-  clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time);
-  return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+  return std::chrono::duration<std::clock_t, std::ratio<1, CLOCKS_PER_SEC>>(std::clock());
 }
 
 std::int64_t sleeps_of_this_thread() {

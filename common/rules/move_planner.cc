@@ -23,7 +23,7 @@ constexpr double kCatalogCost = 8;
 constexpr std::int64_t kMaxCandidates = 1'000'000;
 constexpr std::size_t kMaxDetours = 16;
 
-// No move that is a matter of choice fills a disk beyond this share.
+// Only a drain or a manual move may fill a disk beyond this share.
 constexpr double kFullShare = 0.7;
 // Backlogs come and go, so a node may exceed its share of the data by a quarter plus this amount.
 constexpr double kToleratedExcessBytes = 64 << 20;

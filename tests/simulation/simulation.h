@@ -62,8 +62,8 @@ class Simulation {
   /// Returns the client that fills the disks, which starts with the first call.
   Flood& flood() { return flood_ ? *flood_ : flood_.emplace(*this); }
 
-  /// Returns the source of uneven load, which starts with the first call. Requires
-  /// Layout::balances.
+  /// Returns the source of uneven load, which starts with the first call. Requires a layout in
+  /// which `balances` is true.
   Balancing& balancing() { return balancing_ ? *balancing_ : balancing_.emplace(world_, cluster_); }
 
   World& world() { return world_; }
