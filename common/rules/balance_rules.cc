@@ -108,6 +108,22 @@ std::vector<NodeNumber> added_nodes(const PlacementModel& model) {
          std::ranges::to<std::vector>();
 }
 
+bool is_filled(const PlacementModel& model, NodeNumber node, const v1::ChangeClusterOp& operation) {
+  const PlacementModel::Node& added = model.nodes()[node];
+  if (added.is_avoided) return false;
+  const bool is_short = added.shards.size() < model.shards().size() / model.receivers().size();
+  for (const std::uint32_t number : added.shards) {
+    const PlacementModel::Shard& shard = model.shards()[number];
+    if (shard.source != node) return false;
+    // Receiving a copy makes a node look slow for a while, which must not end its fill for good.
+    if (is_short && is_within(kRestPeriods, shard.move_queued_ms, operation)) return false;
+  }
+  PlacementModel planned = model;
+  MovePlanner planner(planned, {.stops_early = true});
+  planner.fill({node});
+  return planner.moves().empty();
+}
+
 void plan_rebalance(PlacementModel& model) {
   const ShardLoads& loads = model.loads();
   plan_in_passes(model, {.may_exchange = true}, [&](MovePlanner& planner) {

@@ -18,6 +18,10 @@ namespace segue {
 
 /// Returns the running nodes that wait for their share of the shards.
 std::vector<PlacementModel::NodeNumber> added_nodes(const PlacementModel& model);
+/// Returns true if the added `node` has received all shards that it can expect. Requires that
+/// the node is running.
+bool is_filled(const PlacementModel& model, PlacementModel::NodeNumber node,
+               const v1::ChangeClusterOp& operation);
 /// Plans the moves of `segue rebalance`. Requires a model of the recent load.
 void plan_rebalance(PlacementModel& model);
 /// Plans the moves that relieve overloaded nodes and fill added ones. Requires a model of the

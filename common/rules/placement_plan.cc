@@ -5,7 +5,6 @@
 
 #include "common/catalog/replica_sets.h"
 #include "common/rules/balance_rules.h"
-#include "common/rules/move_planner.h"
 
 namespace segue {
 namespace {
@@ -50,22 +49,6 @@ class PlanWriter {
 
   const std::string& id_of(NodeNumber node) const { return model_.nodes()[node].id; }
 
-  /// Returns true if `node` has received the shards that it can expect.
-  bool is_filled(NodeNumber node) const {
-    const PlacementModel::Node& planned = model_.nodes()[node];
-    const auto is_there = [&](std::uint32_t shard) {
-      return model_.shards()[shard].source == node;
-    };
-    if (planned.is_avoided || !std::ranges::all_of(planned.shards, is_there) ||
-        !are_all_up(plan_.members, operation_)) {
-      return false;
-    }
-    PlacementModel model = model_;
-    MovePlanner planner(model, {.stops_early = true});
-    planner.fill({node});
-    return planner.moves().empty();
-  }
-
   /// Returns true if the set of active nodes changes.
   bool write_members(CatalogDecision& decision) const {
     bool has_other_members = false;
@@ -74,7 +57,8 @@ class PlanWriter {
         const NodeNumber node = model_.number_of(id);
         const bool awaits = member.awaits_shards() || (model_.nodes()[node].awaits_shards &&
                                                        !model_.nodes()[node].shards.empty());
-        member.set_awaits_shards(awaits && !is_filled(node));
+        member.set_awaits_shards(awaits && !(are_all_up(plan_.members, operation_) &&
+                                             is_filled(model_, node, operation_)));
       }
       const v1::NodeMember* current = state_.find_member(id);
       if (current != nullptr && current->SerializeAsString() == member.SerializeAsString())

@@ -121,6 +121,32 @@ TEST(BalanceRules, FillsAnAddedNodeOnceAndLeavesOtherCountsAlone) {
   }
 }
 
+/// Returns a cluster with even load, whose added node n4 has one shard and looks too slow for more.
+ModelCluster cluster_with_slow_added_node() {
+  ModelCluster cluster(3, 12);
+  for (const char* node : {"n1", "n2", "n3"}) cluster.set_work_on(node, 0.1);
+  cluster.carry_out("add {id: 'n4' endpoint: 'ipc://n4'}");
+  EXPECT_TRUE(cluster.round());
+  cluster.finish_moves();
+  cluster.nodes["n4"].slowness = 3;
+  return cluster;
+}
+
+TEST(BalanceRules, GoesOnFillingANodeThatWasOnlyBusyWithACopy) {
+  ModelCluster cluster = cluster_with_slow_added_node();
+  EXPECT_EQ(cluster.run_rounds(2), 0);
+  cluster.nodes["n4"].slowness = 1;
+  cluster.run_rounds(2);
+  EXPECT_EQ(cluster.count_on("n4"), 3);
+}
+
+TEST(BalanceRules, DoesNotFillASlowNodeAtNight) {
+  ModelCluster cluster = cluster_with_slow_added_node();
+  EXPECT_EQ(cluster.run_rounds(7), 0);
+  for (const char* node : {"n1", "n2", "n3", "n4"}) cluster.set_work_on(node, 0);
+  EXPECT_EQ(cluster.run_rounds(2), 0);
+}
+
 TEST(BalanceRules, ARoundWithNothingToDoChangesNothing) {
   ModelCluster cluster(3, 2);
   cluster.carry_out("add {id: 'n4' endpoint: 'ipc://n4'}");
