@@ -18,9 +18,6 @@ pytestmark = pytest.mark.slow
 
 MakeCluster = Callable[..., Cluster]
 PERIOD = "2s"
-# Under traffic, an added node gets the last shard of its share only if the measured loads permit it. The tests
-# therefore wait for two shards, of a share of four.
-FILLING = {"shards": 16, "moves": {"automatic": PERIOD}}
 BACKLOG = [(b"%d" % number).ljust(1000) for number in range(300)]
 
 
@@ -90,7 +87,7 @@ def assert_backlogs_are_intact(cluster: Cluster, queues: dict[int, str]) -> None
 
 
 def test_an_added_node_fills_by_itself_one_shard_at_a_time(make_cluster: MakeCluster) -> None:
-    cluster = make_cluster(nodes=3, replicas=3, settings=FILLING)
+    cluster = make_cluster(nodes=3, replicas=3, settings={"moves": {"automatic": PERIOD}})
     with traffic(cluster, list(declare_on_each_shard(cluster).values())) as load:
         wait_until_filled(cluster, add_node(cluster), 2)
         assert not load.errors
@@ -209,7 +206,7 @@ def test_killing_the_catalog_leader_during_an_automatic_move_loses_nothing(make_
 
 
 def test_automatic_moves_continue_after_a_failover_of_the_catalog(make_cluster: MakeCluster) -> None:
-    cluster = make_cluster(nodes=3, replicas=3, settings=FILLING)
+    cluster = make_cluster(nodes=3, replicas=3, settings={"moves": {"automatic": PERIOD}})
     queues = list(declare_on_each_shard(cluster).values())
     with traffic(cluster, queues) as load:
         leader = cluster.shards()[0]["node"]
