@@ -37,7 +37,8 @@ class PlanWriter {
       write_move(next, decision.plan);
       if (next.SerializeAsString() == current.SerializeAsString()) continue;
       next.set_version(current.version() + 1);
-      // A newer record lifts the source's seal, so it must also end any running attempt.
+      // A new version of the record lets the source accept writes again, so a copy in progress may
+      // miss some of them. Make the move start its copy again.
       if (next.has_move()) next.mutable_move()->clear_copy();
       *decision.changes.emplace_back().mutable_shard_assigned() = std::move(next);
     }
@@ -71,7 +72,8 @@ class PlanWriter {
     return has_other_members;
   }
 
-  /// Updates the move and the pin of `record`, and reports the move if it is the change's.
+  /// Writes the shard's planned move and pin to `record`. Adds the move to `report` if it is new,
+  /// or if the operator has asked for it again.
   void write_move(v1::ShardPlacement& record, v1::ClusterChangeOk& report) const {
     const std::uint32_t number = record.shard();
     const PlacementModel::Shard& shard = model_.shards()[number];

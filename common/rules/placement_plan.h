@@ -16,12 +16,14 @@ namespace segue {
 
 /// What one ClusterChange, or one round of automatic balancing, has decided.
 struct PlacementPlan {
-  /// The members and the shards' records, including those that the change adds.
+  /// The cluster's nodes, including any that the change adds.
   const MemberMap& members;
+  /// The placement record of each shard before the planned moves, including newly added shards.
   const std::vector<v1::ShardPlacement>& placements;
-  /// Has the destination of each shard.
+  /// Stores the planned destination of each shard.
   PlacementModel model;
-  /// The shards whose moves belong to this change even if they were queued earlier.
+  /// The shards that the operator asked to move, by number or by draining their node. Their moves
+  /// are reported and get the change's rate limit, even if an earlier command has queued them.
   std::set<std::uint32_t> requested = {};
   /// The shards that this change pins (true) or releases (false).
   std::map<std::uint32_t, bool> pins = {};

@@ -100,7 +100,7 @@ ShardLoads::Span span_of(const v1::ChangeClusterOp& operation) {
 /// Plans the moves of one ClusterChange, or of one round of automatic balancing.
 class PlacementChange {
  public:
-  /// Adds its decisions to `plan`. All arguments must outlive this object.
+  /// plan() stores the chosen moves and pins in `plan`. All arguments must outlive this object.
   PlacementChange(const CatalogState& state, const v1::ChangeClusterOp& operation,
                   const RefusingNodes& refusing, PlacementPlan& plan)
       : state_(state),
